@@ -7,6 +7,7 @@ import logging
 import socket
 from typing import TYPE_CHECKING, cast
 
+from minikafka.network.exchange import ServeBurst, serve_none
 from minikafka.network.limits import OS_DEFAULT, ListenerLimits, NetworkLimits, SendPath
 from minikafka.network.server import Server
 from minikafka.quorum.storage import reachable_host
@@ -76,9 +77,9 @@ class Listeners:
         self._server.remove_listener(name)
         del self.configured[name], self._ports[name]
 
-    async def accept(self, serve: Serve) -> None:
-        """Let connections in, whose requests `serve` gets."""
-        self._server.serve = serve
+    async def accept(self, serve: Serve, serve_burst: ServeBurst = serve_none) -> None:
+        """Let connections in, whose requests these two get."""
+        self._server.serve, self._server.serve_burst = serve, serve_burst
         self._is_accepting = True
         await self._server.accept()
 

@@ -18,6 +18,7 @@ from typing import cast
 from minikafka.api.context import RequestContext
 from minikafka.api.handlers import Result, handles
 from minikafka.api.leader_hints import add_leader_hints
+from minikafka.network.exchange import Exchange
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.produce import (
@@ -33,6 +34,7 @@ from minikafka.records.validation import InvalidRecordsError
 from minikafka.replication.appended import Appended
 from minikafka.replication.delayed_produce import DelayedProduce, Errors
 from minikafka.replication.partition import Partition
+from minikafka.replication.purgatory import Purgatory
 from minikafka.replication.requested_partition import RequestedPartition
 from minikafka.replication.transaction_verification import Verified, is_transactional
 
@@ -44,6 +46,7 @@ _WITHOUT_LOG_START = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.KAFKA_STORAGE_ERROR,
     ErrorCode.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.INVALID_REQUIRED_ACKS,
 )
 
 
@@ -63,8 +66,10 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
     batches = _batches(request)
     if not any(map(is_transactional, batches.values())):
         return _append(context, request, batches, {})
+    if request.transactional_id is None:
+        raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     verification = context.services.transaction_verification
-    verified = verification.verify(require_transactional_id(request), batches, context.version)
+    verified = verification.verify(request.transactional_id, batches, context.version)
     if verified.done():
         return _append(context, request, batches, verified.result())
     # The request's frame is gone by then.
@@ -74,13 +79,6 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
         return _append(context, request, copies, await verified)
 
     return append_when_verified()
-
-
-def require_transactional_id(request: ProduceRequest) -> str:
-    """The id that a request with a transactional batch must have. Raises KafkaError 53."""
-    if request.transactional_id is None:
-        raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    return request.transactional_id
 
 
 def _batches(request: ProduceRequest) -> Batches:
@@ -118,7 +116,9 @@ def _append(
         context.send_response(produce_response(context, results, errors))
 
     if acks and required_offsets:
-        delay_produce(context, request, required_offsets, complete)
+        delay_produce(
+            context.services.purgatory, context.exchange, request, required_offsets, complete
+        )
     elif acks:
         return produce_response(context, results, {})
     elif failure is not None:
@@ -129,16 +129,16 @@ def _append(
 
 
 def delay_produce(
-    context: RequestContext,
+    purgatory: Purgatory,
+    exchange: Exchange,
     request: ProduceRequest,
     offsets: dict[Partition, int],
     complete: Callable[[Errors], None],
 ) -> None:
     """Call `complete` when `offsets` are acknowledged; later produces are served meanwhile."""
-    purgatory = context.services.purgatory
     delayed = DelayedProduce(purgatory, offsets, request.acks, request.timeout_ms, complete)
-    context.exchange.when_closed(delayed.cancel)
-    context.exchange.let_produce_pass()
+    exchange.when_closed(delayed.cancel)
+    exchange.let_produce_pass()
 
 
 def produce_response(

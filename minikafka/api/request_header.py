@@ -7,6 +7,8 @@ from struct import Struct
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.primitives import uvarint
 
+CLIENT_ID_AT = 8
+"""Behind the correlation id."""
 FIXED_BYTES = 10
 """API key, version, correlation id and the client id's length."""
 unpack_fixed = Struct(">hhih").unpack_from

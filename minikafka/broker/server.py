@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.api.dispatch import Dispatcher
 from minikafka.api.listeners import Listeners
+from minikafka.api.produce_burst import serve_burst
 from minikafka.api.services import BrokerServices
 from minikafka.broker.assignments_manager import AssignmentsManager
 from minikafka.broker.dynamic_listeners import DynamicListeners
@@ -144,7 +145,10 @@ class BrokerServer:
         await _unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
-        await self.listeners.accept(intercept(dispatcher) if intercept else dispatcher.serve)
+        if intercept is None:
+            await self.listeners.accept(dispatcher.serve, partial(serve_burst, services))
+        else:
+            await self.listeners.accept(intercept(dispatcher))
         services.producer_ids.start()
         _name_features_to_raise(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)

@@ -3,6 +3,8 @@
 Segment, indexes, leader epochs and producer state follow each batch in the same turn of the loop.
 """
 
+from collections.abc import Sequence
+
 from minikafka.log.batches import with_time
 from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_disk_full
 from minikafka.log.leader_epochs import NO_EPOCH, LeaderEpochs
@@ -81,6 +83,45 @@ class LogAppender:
         if header.producer_id >= 0:
             self._update_producers(header, base_offset, batch)
         return base_offset
+
+    def append_together(
+        self,
+        batches: Sequence[memoryview],
+        headers: Sequence[BatchHeader],
+        leader_epoch: int,
+        wall_ms: int,
+    ) -> list[int] | None:
+        """`append` for several batches, with one write; returns their base offsets and the log end.
+
+        None, with nothing written, if one might begin a segment or a leader epoch.
+        """
+        log, segments = self._log, self._segments
+        segment = segments.active
+        offset, newest = log.log_end_offset, headers[0]
+        offsets = [offset]
+        for batch, header in zip(batches, headers, strict=True):
+            assign_offsets(batch, offset, leader_epoch)
+            offset += header.last_offset_delta + 1
+            offsets.append(offset)
+            if header.max_timestamp > newest.max_timestamp:
+                newest = header
+        if not (
+            segment.size
+            and leader_epoch == segments.last_batch_epoch
+            and segments.has_room(newest, offset - 1, sum(map(len, batches)), wall_ms)
+            and len(segment.index) + len(batches) <= segment.index_entries_max
+        ):
+            return None
+        segment.file.append(batches)
+        interval = segments.index_interval_bytes
+        for batch, header, base_offset in zip(batches, headers, offsets, strict=False):
+            last_offset = base_offset + header.last_offset_delta
+            segment.batch_appended(last_offset, header.max_timestamp, len(batch), interval)
+            if header.producer_id >= 0:
+                self._update_producers(header, base_offset, batch)
+        segments.last_append = (offsets[-2], segment.size - len(batches[-1]))
+        log.log_end_offset = offset
+        return offsets
 
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True

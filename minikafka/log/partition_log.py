@@ -27,6 +27,7 @@ from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.log.segments import LogSegments
 from minikafka.log.unflushed_files import UnflushedFiles
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import BatchHeader
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import Disk
 from minikafka.settings.topic import TopicSettings
@@ -171,6 +172,16 @@ class PartitionLog:
         was_dirty = epochs.dirty
         epochs.assign(epoch, self.log_end_offset)
         epochs.dirty = was_dirty
+
+    def append_together(
+        self,
+        batches: Sequence[memoryview],
+        headers: Sequence[BatchHeader],
+        leader_epoch: int,
+        wall_ms: int,
+    ) -> list[int] | None:
+        """Append several batches with one write: `LogAppender.append_together`."""
+        return self._appender.append_together(batches, headers, leader_epoch, wall_ms)
 
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True

@@ -237,9 +237,11 @@ class Segment:
         if max_timestamp > self.largest.timestamp:
             self.largest = TimeEntry(max_timestamp, last_offset)
         if self.bytes_since_index_entry > interval:
-            entries = self.index.add(last_offset - self.base_offset, self.size)
-            timestamp, offset = self.largest
-            self.time_index.add(timestamp, offset - self.base_offset)
+            index, time_index = self._index, self._time_index
+            if index is None or time_index is None:
+                index, time_index = self.index, self.time_index
+            entries = index.add(last_offset - self.base_offset, self.size)
+            time_index.add(self.largest.timestamp, self.largest.offset - self.base_offset)
             self.bytes_since_index_entry = 0
             if entries >= self.index_entries_max:
                 self.last_offset_limit = last_offset

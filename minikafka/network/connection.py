@@ -107,6 +107,7 @@ class Connection(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Called once, whoever closed the connection."""
         self.mute_state.reasons |= CLOSED
+        self._server.request_channel.flush()
         self.min_piped_bytes = NEVER
         self.receiver.drop()
         self._server.forget(self)
@@ -121,6 +122,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def eof_received(self) -> None:
         """The peer is through. As in Kafka, what it still waits for is not sent to it."""
+        self._server.request_channel.flush()
         self.sender.flush()
         self._end()
 
@@ -190,6 +192,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def drain(self) -> None:
         """Start no further request; close when those in progress are answered."""
+        self._server.request_channel.flush()
         self.mute(DRAINING)
         self._close_if_drained()
 

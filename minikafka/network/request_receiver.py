@@ -8,11 +8,9 @@ is, too, while the connection's `MuteState` has a reason.
 """
 
 import asyncio
-import logging
 from typing import Protocol
 
-from minikafka.network.deferred_writes import DeferredWrites
-from minikafka.network.exchange import READY, WAITING, Exchange, ResponseQueue, Serve
+from minikafka.network.exchange import WAITING, ResponseQueue, is_produce
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import (
     PREFIX_BYTES,
@@ -22,19 +20,17 @@ from minikafka.network.memory_pool import (
     unpack_size,
 )
 from minikafka.network.mute_state import CLOSED, OUT_OF_MEMORY
+from minikafka.network.request_channel import MAX_QUEUED_BYTES, RequestChannel, RequestHandlers
 from minikafka.protocol.errors import ProtocolError
 
-logger = logging.getLogger(__name__)
 
-
-class RequestServer(Protocol):
+class RequestServer(RequestHandlers, Protocol):
     """What all connections of a server share, as far as receiving goes; read when needed."""
 
     loop: asyncio.AbstractEventLoop
     limits: NetworkLimits
     memory: MemoryPool
-    deferred_writes: DeferredWrites
-    serve: Serve
+    request_channel: RequestChannel
 
     def memory_is_short(self) -> None:
         """Somebody has begun to wait for request memory."""
@@ -114,55 +110,68 @@ class RequestReceiver:
                 if buffer.filled == buffer.size:
                     self._serve_buffer(buffer)
                 return
+        queue, channel = self._queue, self._server.request_channel
+        if queue in channel.queued:
+            channel.flush()
+        size = nbytes - PREFIX_BYTES
+        if (
+            0 < size <= MAX_QUEUED_BYTES
+            and size == unpack_size(data)[0] <= self._server.limits.request_max_bytes
+            and not (queue or queue.mute_state.reasons)
+        ):  # the usual read: one whole request, whose turn it is
+            frame = data[PREFIX_BYTES:nbytes]
+            if not channel.offer(queue, frame):
+                queue.serve(self._server.serve, frame)
+            return
         position = self._serve_frames(data, nbytes)
         if position < nbytes:
             self._keep(data[position:nbytes])
 
     def _serve_frames(self, data: memoryview, end: int) -> int:
-        """Serve the whole frames in `data[:end]` as far as the order allows; where it stopped.
-
-        The hot path, hence the locals and the double branch. With an echo behind `serve`, uvloop,
-        user CPU in us per request (tests/unit/network/measure_network.py): 2.5 for pipelined 16 KiB
-        frames, 1.2 for pipelined 100 B frames, 3.0 for 100 B frames one by one on 50 connections.
-        """
-        serve = self._server.serve
-        limit = self._server.limits.request_max_bytes
-        queue = self._queue
-        sender = queue.sender
+        """Serve the whole frames in `data[:end]` as far as the order allows; where it stopped."""
+        server, queue = self._server, self._queue
+        limit = server.limits.request_max_bytes
         position = 0
-        exchange = None
-        if sender.collected is None:
-            sender.collected = []
-        try:
-            while end - position >= PREFIX_BYTES:
-                (size,) = unpack_size(data, position)
-                if size > limit or size <= 0:
-                    raise ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed")
-                start = position + PREFIX_BYTES
-                stop = start + size
-                if stop > end:
-                    break
-                frame = data[start:stop]
-                if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
-                    break
+        may_be_burst = True
+        queue.sender.collected = []
+        while end - position >= PREFIX_BYTES:
+            (size,) = unpack_size(data, position)
+            if size > limit or size <= 0:
+                queue.fail(ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed"))
+                break
+            stop = position + PREFIX_BYTES + size
+            if stop > end:
+                break
+            frame = data[position + PREFIX_BYTES : stop]
+            if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
+                break
+            if may_be_burst and stop < end and is_produce(frame):
+                served_to = self._serve_burst(data, position, end)
+                may_be_burst, position = served_to > position, served_to
+            else:
                 position = stop
-                exchange = Exchange(queue)
-                if queue:
-                    queue.append(exchange)
-                    serve(exchange, frame)
-                else:
-                    serve(exchange, frame)
-                    if exchange.state < READY:
-                        queue.append(exchange)
-        except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
-            if exchange is not None and exchange.state < READY and exchange not in queue:
-                queue.append(exchange)
-            self._fail(error)
-        if sender.collected:
-            self._server.deferred_writes.uncork(sender)
-        else:
-            sender.collected = None
+                queue.serve(server.serve, frame)
+        queue.sender.uncork()
         return position
+
+    def _serve_burst(self, data: memoryview, start: int, end: int) -> int:
+        """Serve pipelined produces from `start` on together; returns the position behind them."""
+        queue, limits = self._queue, self._server.limits
+        limit, frames, stop = limits.request_max_bytes, [], start
+        for _ in range(limits.produces_in_flight_max - len(queue)):
+            if (at := stop + PREFIX_BYTES) >= end:
+                break
+            (size,) = unpack_size(data, stop)
+            if size <= 0 or size > limit or (stop := at + size) > end:
+                break
+            frames.append(data[at:stop])
+        try:
+            answers = self._server.serve_burst(frames)
+            queue.add_answers(answers)
+        except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
+            queue.fail(error)
+            return end
+        return start + PREFIX_BYTES * len(answers) + sum(map(len, frames[: len(answers)]))
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
         """Serve the frame that is whole in its own buffer, or keep it if it is not its turn."""
@@ -173,12 +182,7 @@ class RequestReceiver:
         self._buffer = None
         self._queue.mute_state.frame_waits = False
         self._last_large_bytes = buffer.size if buffer.size > SCRATCH_BYTES else 0
-        exchange = Exchange(queue)
-        queue.append(exchange)
-        try:
-            self._server.serve(exchange, buffer.view)
-        except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
-            self._fail(error)
+        queue.serve(self._server.serve, buffer.view)
         self._memory.free(self, buffer)
 
     def _may_serve(self, frame: memoryview) -> bool:
@@ -190,18 +194,8 @@ class RequestReceiver:
         return (
             queue[-1].state != WAITING
             and len(queue) < self._server.limits.produces_in_flight_max
-            and len(frame) >= 2
-            and frame[0] == 0 == frame[1]  # the api key: Produce
+            and is_produce(frame)
         )
-
-    def _fail(self, error: Exception) -> None:
-        """A frame was refused or its service failed: the connection goes, and nothing else does."""
-        connection = self._queue.connection
-        if isinstance(error, ProtocolError):
-            connection.close(str(error))
-        else:
-            logger.error("%s:%d: a request failed", *connection.peer, exc_info=error)
-            connection.close("a request failed")
 
     def _keep(self, rest: memoryview) -> None:
         """What could not be served of a read: whole frames that wait, or the start of one."""

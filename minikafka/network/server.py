@@ -8,12 +8,12 @@ from typing import Final
 from minikafka.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.network.connection import Connection
 from minikafka.network.connection_quotas import ConnectionQuotas
-from minikafka.network.deferred_writes import DeferredWrites
-from minikafka.network.exchange import Serve
+from minikafka.network.exchange import Serve, ServeBurst, serve_none
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
 from minikafka.network.pipe_sender import PipeSender
+from minikafka.network.request_channel import RequestChannel
 from minikafka.network.request_receiver import RequestReceiver
 
 logger = logging.getLogger(__name__)
@@ -32,7 +32,8 @@ class Server:
     `serve` is called on the loop's thread with a writable memoryview of the frame (without its size
     prefix) that is valid only during the call: copy what outlives it. It answers through the
     exchange, then or later. `ProtocolError` out of it closes the connection with a line in the log,
-    any other exception with a traceback; neither goes further.
+    any other exception with a traceback; neither goes further. Requests that have arrived together
+    are offered to `serve_burst` first.
 
     **Idle connections.** One timer per server looks at all connections; one that neither receives
     nor takes bytes for `idle_ms` (up to a tenth more) is closed, half a request or not. A request
@@ -51,9 +52,10 @@ class Server:
         self.limits = limits
         self.quotas = ConnectionQuotas(limits)
         self.serve = serve
+        self.serve_burst: ServeBurst = serve_none
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
-        self.deferred_writes = DeferredWrites(self.loop)
+        self.request_channel = RequestChannel(self.loop, self)
         self.pipe = PipeSender()
         self.connections: dict[Connection, None] = {}
         self.refused_count = 0

@@ -24,14 +24,17 @@ Place = tuple[int, int, int]
 class Layout:
     """The bytes that fix the structure of one body, column by column, and its timestamp deltas."""
 
-    __slots__ = ("_cells", "_fixed", "_stamps", "has_null_key")
+    __slots__ = ("_cells", "_columns", "_fixed_count", "has_null_key")
 
     def __init__(self, data: Body, runs: list[Run], *, has_null_key: bool) -> None:
         self.has_null_key = has_null_key
         cuts = [slice(at, run.stop, run.size) for run in runs for at in run.structure]
-        self._fixed = itemgetter(*cuts)  # all columns by one call: 16 records 2.0 -> 1.4 µs
-        self._cells = tuple([bytes(data[cut]) for cut in cuts])
-        self._stamps = [slice(run.timestamp_at, run.stop, run.size) for run in runs]
+        stamps = [slice(run.timestamp_at, run.stop, run.size) for run in runs]
+        self._columns = itemgetter(*cuts, *stamps)  # all by one call: 16 records 2.0 -> 1.4 µs
+        self._fixed_count = len(cuts)
+        # As they are where all records have the batch's time, which a busy producer's mostly do.
+        zeros = [bytes(len(data[cut])) for cut in stamps]
+        self._cells = (*[bytes(data[cut]) for cut in cuts], *zeros)
 
     def fits(self, data: Body, claimed_delta: int | None) -> bool:
         """Whether the body in the same place of `data` has this layout, and `claimed_delta` as its
@@ -39,14 +42,16 @@ class Layout:
 
         False also where deltas would have to be read to know.
         """
-        if self._fixed(data) != self._cells:
+        columns, count = self._columns(data), self._fixed_count
+        if columns == self._cells:
+            return not claimed_delta
+        if columns[:count] != self._cells[:count]:
             return False
         is_confirmed = claimed_delta is None
         claimed = len(NOT_ABOVE) - 1 if claimed_delta is None else claimed_delta
         if not 0 <= claimed < len(NOT_ABOVE):
             return False
-        for cut in self._stamps:
-            cells = bytes(data[cut])
+        for cells in map(bytes, columns[count:]):
             if cells.translate(None, NOT_ABOVE[claimed]):
                 return False
             is_confirmed = is_confirmed or 2 * claimed in cells

@@ -78,7 +78,7 @@ _UNKNOWN = -(1 << 64)
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
 _FIRST_VERSION_WITH_ZSTD = 7
 _ZSTD = int(Codec.ZSTD)  # Looking a member of an enum up is slow, and every batch needs this one.
-_LENGTH_TO_MAGIC = Struct(">iib")
+_unpack_length_magic_attributes = Struct(">8xi4xb4xh").unpack_from
 
 
 def require_one_batch(records: memoryview | None, api_version: int) -> memoryview:
@@ -87,11 +87,11 @@ def require_one_batch(records: memoryview | None, api_version: int) -> memoryvie
     Raises InvalidRecordsError (2, 76, 87), all of them `before_log`.
     """
     if records is not None and len(records) >= HEADER_BYTES:
-        batch_length, _, magic = _LENGTH_TO_MAGIC.unpack_from(records, BATCH_LENGTH_AT)
+        batch_length, magic, attributes = _unpack_length_magic_attributes(records)
         if (  # nearly always: one whole v2 batch and no more, in a codec of all versions
             batch_length + LOG_OVERHEAD_BYTES == len(records)
             and magic == MAGIC
-            and records[ATTRIBUTES_AT + 1] & CODEC_MASK < _ZSTD
+            and attributes & CODEC_MASK < _ZSTD
         ):
             return records
     size = None if records is None else _whole_batch(records, 0, explain=True)
@@ -175,7 +175,13 @@ def validate(
             largest = _check_compressed(batch, header, rules, wall_ms, topic_partition)
         else:
             largest = claimed
-        header = _correct_header(batch, header, rules, largest, wall_ms)
+        if (
+            largest != claimed
+            or largest < 0
+            or rules.timestamp_type
+            or attributes & TIMESTAMP_TYPE_BIT
+        ):
+            header = _correct_header(batch, header, rules, largest, wall_ms)
     if len(batch) > rules.segment_bytes:
         raise InvalidRecordsError(ErrorCode.RECORD_LIST_TOO_LARGE, before_log=True)
     return batch, header
@@ -282,7 +288,7 @@ def _check_records(
     else:
         max_delta, min_delta, has_null_key = walk_records(data, count, header.max_timestamp - base)
         smallest, largest = base + min_delta, base + max_delta
-        fits = smallest >= wall_ms - rules.before_max_ms and largest <= wall_ms + rules.after_max_ms
+        fits = wall_ms - smallest <= rules.before_max_ms and largest - wall_ms <= rules.after_max_ms
     if fits and not (rules.compacted and has_null_key):
         return smallest, largest
     largest, _ = inspect(

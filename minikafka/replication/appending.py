@@ -6,17 +6,20 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
+from minikafka.records.batch import LOG_APPEND_TIME, TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.validation import require_one_batch, validate
+from minikafka.replication.appended import Appended, make_appended
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
     from minikafka.log.producers.verification_state import VerificationState
     from minikafka.metadata.image import MetadataImage
-    from minikafka.replication.appended import Appended
     from minikafka.replication.partition import Partition
     from minikafka.replication.purgatory import Purgatory
     from minikafka.replication.replica_manager import ReplicaManager
@@ -83,9 +86,70 @@ class RecordAppender:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         wall_ms = self._wall_clock.now_ms()
         batch, header = validate(batch, partition.rules, wall_ms, partition.name)
-        if header.attributes & TRANSACTIONAL_BIT:
-            partition.log.producers.check_transaction(header, verified)
-        return self._append(partition, batch, header, acks, wall_ms)
+        return self._append(partition, batch, header, acks, wall_ms, verified)
+
+    def append_all(
+        self,
+        requested: RequestedPartition,
+        records: Sequence[memoryview],
+        acks: int,
+        api_version: int,
+    ) -> Sequence[Appended | KafkaError]:
+        """What `append` would return or raise for each of `records` in turn.
+
+        If all are valid and in sequence they share one write, and its failure.
+        """
+        partition = requested.partition
+        if (
+            len(records) < 2
+            or partition is None
+            or not partition.is_leader
+            or partition.topic in INTERNAL_TOPICS
+            or acks not in _VALID_ACKS
+        ):
+            return [_result(self.append, requested, each, acks, api_version) for each in records]
+        rules, name, wall_ms = partition.rules, partition.name, self._wall_clock.now_ms()
+        valid, refused = [], []
+        for index, each in enumerate(records):
+            try:
+                valid.append(validate(require_one_batch(each, api_version), rules, wall_ms, name))
+            except KafkaError as error:
+                refused.append((index, error))
+        results = self._append_together(partition, valid, acks, wall_ms) or [
+            _result(self._append, partition, *each, acks, wall_ms) for each in valid
+        ]
+        for index, refusal in refused:
+            results.insert(index, refusal)
+        return results
+
+    def _append_together(
+        self,
+        partition: Partition,
+        valid: list[tuple[memoryview, BatchHeader]],
+        acks: int,
+        wall_ms: int,
+    ) -> list[Appended | KafkaError]:
+        """Nothing, with nothing written, if the batches must be judged one by one."""
+        if not valid or (acks == _ACKS_ALL and len(partition.isr) < partition.effective_min_isr):
+            return []
+        log = partition.log
+        batches, headers = zip(*valid, strict=True)
+        if not log.producers.are_next(headers):
+            return []
+        try:
+            offsets = log.append_together(batches, headers, partition.leader_epoch, wall_ms)
+        except OSError as error:
+            self._replicas.storage_failed(partition, error)
+            return [KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)] * len(batches)
+        if offsets is None:
+            return []
+        partition.flush_if_due()
+        if not partition.counted:
+            partition.advance_high_watermark()
+        self._purgatory.appended(partition)
+        append_time = wall_ms if partition.rules.timestamp_type == LOG_APPEND_TIME else -1
+        start = log.log_start_offset
+        return [make_appended((base, append_time, start, end)) for base, end in pairwise(offsets)]
 
     def append_own_batch(
         self, partition: Partition, batch: memoryview, header: BatchHeader, wall_ms: int
@@ -104,9 +168,14 @@ class RecordAppender:
         header: BatchHeader,
         acks: int,
         wall_ms: int,
+        verified: VerificationState | None = None,
         is_clients: bool = True,
     ) -> Appended:
-        """Append a checked batch, and wake who waits for it. Raises KafkaError 19, 45, 47, 56."""
+        """Append a checked batch, and wake who waits for it. Raises KafkaError 19, 45-48, 56."""
+        if partition.retired:  # by the failure of the batch before
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
+        if header.attributes & TRANSACTIONAL_BIT and is_clients:
+            partition.log.producers.check_transaction(header, verified)
         try:
             appended = partition.append(batch, header, acks, wall_ms, is_clients)
         except OSError as error:
@@ -127,3 +196,10 @@ class RecordAppender:
         if topic is None or requested.index not in topic.partitions:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return topic.name
+
+
+def _result(append: Callable[..., Appended], *arguments: object) -> Appended | KafkaError:
+    try:
+        return append(*arguments)
+    except KafkaError as error:
+        return error

@@ -163,6 +163,25 @@ class ProducerStates:
             )
         return None
 
+    def are_next(self, headers: Iterable[BatchHeader]) -> bool:
+        """Whether each batch in turn just continues its producer's sequence and transaction."""
+        last_sequences: dict[int, int] = {}
+        for header in headers:
+            is_transactional = header.attributes & TRANSACTIONAL_BIT != 0
+            if (producer_id := header.producer_id) < 0 and not is_transactional:
+                continue
+            entry = self.entries.get(producer_id)
+            if entry is None or header.producer_epoch != entry.epoch:
+                return False
+            if is_transactional != (entry.transaction_first_offset >= 0):
+                return False
+            if not follows(
+                last_sequences.get(producer_id, entry.last_sequence), header.base_sequence
+            ):
+                return False
+            last_sequences[producer_id] = header.last_sequence
+        return True
+
     def check_epoch(self, producer_id: int, epoch: int) -> None:
         """Judge the epoch alone, for what brokers write. Raises KafkaError 47 for an older one."""
         entry = self.entries.get(producer_id)

@@ -23,6 +23,19 @@ from minikafka.runtime.disk import FileRegion
 NOW_MS = int(time.time() * 1000)
 
 
+def frame_of(request: Message, version: int, client_id: str, correlation_id: int = 0) -> memoryview:
+    """The request as a dispatcher gets it."""
+    key = type(request).api_key
+    header = RequestHeader(
+        request_api_key=key,
+        request_api_version=version,
+        correlation_id=correlation_id,
+        client_id=client_id,
+    )
+    frame = encode(header, request_header_version(key, version)) + encode(request, version)
+    return memoryview(bytearray(frame))
+
+
 class Wire:
     """An exchange that keeps its answer as bytes; None until there is one."""
 
@@ -89,13 +102,8 @@ class Way:
         return handle
 
     def send(self, request: Message, version: int, client_id: str, wire: type[Wire]) -> Wire:
-        key = type(request).api_key
-        header = RequestHeader(
-            request_api_key=key, request_api_version=version, client_id=client_id
-        )
-        frame = encode(header, request_header_version(key, version)) + encode(request, version)
         exchange = wire(request, version)
-        self.dispatcher.serve(exchange, memoryview(bytearray(frame)))  # type: ignore[arg-type]
+        self.dispatcher.serve(exchange, frame_of(request, version, client_id))  # type: ignore[arg-type]
         return exchange
 
 

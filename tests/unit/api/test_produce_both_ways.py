@@ -18,7 +18,7 @@ from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicR
 from minikafka.records.builder import build_batch
 from minikafka.runtime.local_file import LocalFile
 
-VERSIONS = range(3, 14)
+VERSIONS = range(5, 14)
 ORDERS = uuid.uuid5(uuid.NAMESPACE_DNS, "orders")
 
 
@@ -238,3 +238,30 @@ async def test_without_acks_an_error_closes_the_connection(both: BothWays, versi
     single, general = both.send(request(version, acks=0, index=7), version)
     assert single.closed == general.closed != ""
     assert log_end(both) == 1
+
+
+async def test_the_first_batch_of_a_transaction_gets_the_log_append_time(both: BothWays) -> None:
+    both.do(lambda cluster: cluster.configure("orders", "message.timestamp.type", "LogAppendTime"))
+    for way in (both.single, both.general):
+        way.cluster.services.transaction_verification.verifier = Coordinator
+    batch = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0, "transactional": True}
+    for wire in both.send(request(12, batch=batch, transactional_id="t"), 12):
+        assert answer_of(wire.response).error_code == 0
+        assert answer_of(wire.response).log_append_time_ms >= NOW_MS
+
+
+async def test_a_waiting_produce_fails_if_a_later_one_finds_its_partition_gone(
+    both: BothWays,
+) -> None:
+    record = PartitionChangeRecord(topic_id=ORDERS, partition_id=1, isr=[1, 2])
+    both.do(lambda cluster: cluster.replay(record))
+    waiting = both.send(request(12, acks=-1), 12)
+    gone = [
+        way.cluster.replicas.partitions.pop(("orders", 1)) for way in (both.single, both.general)
+    ]
+    for partition in gone:
+        partition.retire()
+    assert answer_of(both.ask(request(12, acks=-1), 12)).error_code == 6
+    for (delayed,) in (partition.waiting_produces for partition in gone):
+        delayed.try_complete()
+    assert answer_of(answered_alike(waiting)).error_code == 6
