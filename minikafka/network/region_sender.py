@@ -164,11 +164,12 @@ class SendfileSender:
         duplicate: socket.socket,
         parts: Iterable[Part],
         again: Callable[[], None],
+        position: int = 0,
     ) -> None:
         self.parts: deque[Part] = deque(parts)
         self._transport = transport
         self._again = again
-        self.position = 0
+        self.position = position
         self._watching = False
         self._socket = duplicate
 
@@ -242,6 +243,18 @@ class SendfileSender:
             self._transport.set_write_buffer_limits()
         release_regions(self.parts)
         self.parts.clear()
+
+
+def try_sendfile(sock: socket.socket, head: bytes, region: FileRegion) -> int:
+    """How many bytes of both the socket takes now. A `SendfileSender` meets any error again."""
+    sent = 0
+    try:
+        sent = sock.send(head, _MSG_MORE)
+        if sent == len(head) and region.intact and (fd := region.file.fileno()) is not None:
+            sent += os.sendfile(sock.fileno(), fd, region.position, region.size)
+    except OSError:
+        return sent
+    return sent
 
 
 def should_sendfile(

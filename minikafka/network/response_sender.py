@@ -2,8 +2,8 @@
 
 Answers given while the frames of one read are served are joined into one write. Answers
 with regions of files are read and written at once when small, or go through a pipe (`pipe_sender`);
-large ones go to a region sender (`region_sender`), and while that is at work everything queues
-behind it.
+large ones go to a region sender (`region_sender`) unless one sendfile takes all, and while that is
+at work everything queues behind it.
 
 TLS: the transport encrypts. What cannot be done with an encrypted one (a pipe, sendfile) is decided
 in `min_piped_bytes` and `should_sendfile`.
@@ -27,6 +27,7 @@ from minikafka.network.pipe_sender import (
     min_piped_bytes,
 )
 from minikafka.network.region_sender import (
+    TURN_BYTES,
     Part,
     RegionLostError,
     RegionSender,
@@ -36,6 +37,7 @@ from minikafka.network.region_sender import (
     read_region,
     release_regions,
     should_sendfile,
+    try_sendfile,
 )
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
@@ -109,7 +111,7 @@ class ResponseSender:
         """Send an answer whose turn it is; one without parts is none."""
         if len(parts) == 1 and type(parts[0]) is bytes:
             size = len(parts[0])
-        elif 1 < len(parts) < 4 and type(parts[1]) is FileRegion and self._send_piped(*parts):  # type: ignore[arg-type]
+        elif 1 < len(parts) < 4 and type(parts[1]) is FileRegion and self._send_region(*parts):  # type: ignore[arg-type]
             return
         elif FileRegion in map(type, parts):
             self._send_regions(parts)
@@ -146,8 +148,8 @@ class ResponseSender:
         if collected and not self._transport.is_closing():
             self._transport.write(b"".join(collected))
 
-    def _send_piped(self, head: Part, region: FileRegion, tail: Part = b"") -> bool:
-        """Send through the pipe; False, and nothing has happened, where that is not to be done."""
+    def _send_region(self, head: Part, region: FileRegion, tail: Part = b"") -> bool:
+        """Send one region without a sender; False, with nothing sent, where that cannot be done."""
         if (
             region.size < self._connection.min_piped_bytes
             or self._region_sender is not None
@@ -157,7 +159,7 @@ class ResponseSender:
             return False
         size = len(head) + region.size + len(tail)
         if size > MAX_PIPED_BYTES:
-            return False
+            return self._sendfile_at_once(_pack_size(size) + head, region, tail)
         if self.collected:
             self.flush()
         transport = self._transport
@@ -182,6 +184,34 @@ class ResponseSender:
         region.release()
         return True
 
+    def _sendfile_at_once(self, head: bytes, region: FileRegion, tail: bytes) -> bool:
+        """For a consumer that keeps up, once a `SendfileSender` has worked for it."""
+        duplicate, transport, collected = self._duplicate, self._transport, self.collected
+        if (
+            duplicate is None
+            or self._send_path != "auto"
+            or region.size > TURN_BYTES
+            or region.file.fileno() is None
+            or transport.get_write_buffer_size()
+            or transport.is_closing()
+        ):
+            return False
+        if collected:
+            head = b"".join((*collected, head))
+            collected.clear()
+        sent = try_sendfile(duplicate, head, region)
+        if sent < len(head) + region.size:
+            parts = (head, region, tail) if sent < len(head) else (region, tail)
+            position = sent if sent < len(head) else sent - len(head)
+            self._start(SendfileSender(transport, duplicate, parts, self.pump, position))
+            return True
+        region.release()
+        if collected is None:
+            transport.write(tail)
+        else:
+            collected.append(tail)  # it shares a packet with the next answer
+        return True
+
     def _send_regions(self, parts: Sequence[Part]) -> None:
         size = sum([part.size if isinstance(part, FileRegion) else len(part) for part in parts])
         framed = [_pack_size(size), *parts]
@@ -199,16 +229,19 @@ class ResponseSender:
             return
         self.flush()
         transport = self._transport
+        sender: RegionSender | None = None
         if should_sendfile(self._send_path, size, transport, parts):
             try:
                 self._duplicate = self._duplicate or transport.get_extra_info("socket").dup()
-                self._region_sender = SendfileSender(transport, self._duplicate, framed, self.pump)
+                sender = SendfileSender(transport, self._duplicate, framed, self.pump)
             except OSError as error:
                 self._refuse_sendfile(error)  # no descriptor is left for the duplicate
-        if self._region_sender is None:
-            self._region_sender = WriteSender(
-                transport, framed, self._is_write_paused, self._pump_soon
-            )
+        self._start(
+            sender or WriteSender(transport, framed, self._is_write_paused, self._pump_soon)
+        )
+
+    def _start(self, sender: RegionSender) -> None:
+        self._region_sender = sender
         self._mute_state.reasons |= SENDING
         self.pump()
 

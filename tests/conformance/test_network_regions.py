@@ -106,6 +106,30 @@ def test_a_slow_reader_gets_every_byte(loop_name: str, send_path: str, file: Loc
     run(loop_name, main())
 
 
+@pytest.mark.parametrize("loop_name", list(LOOPS))
+@pytest.mark.parametrize("send_buffer_bytes", [-1, 65536])
+def test_answers_that_one_sendfile_takes_or_not(
+    loop_name: str, send_buffer_bytes: int, file: LocalFile
+) -> None:
+    heads = [b"head", b"h" * 900_000, b"another"]
+
+    def parts(frame: bytes) -> Sequence[Part]:
+        return [heads[frame[-1] % 3], file.region(frame[-1], 300_000), b"tail"]
+
+    async def main() -> None:
+        async with (
+            answering(parts, "auto", send_buffer_bytes=send_buffer_bytes) as (_, port),
+            client(port) as peer,
+        ):
+            for count in (1, 1, 1, 30, 1):
+                await peer.send(b"".join(framed(OTHER + bytes([n])) for n in range(count)))
+                for n in range(count):
+                    assert await peer.answer() == heads[n % 3] + DATA[n : n + 300_000] + b"tail"
+        assert not file.is_pinned
+
+    run(loop_name, main())
+
+
 @every_way
 def test_many_connections_at_once(loop_name: str, send_path: str, file: LocalFile) -> None:
     async def main() -> None:

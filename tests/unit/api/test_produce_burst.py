@@ -9,6 +9,7 @@ from unit.api.both_ways import NOW_MS, Wire, frame_of
 from unit.api.test_produce_both_ways import ORDERS, Coordinator, answer_of, request
 
 from minikafka.api.produce_burst import serve_burst
+from minikafka.metadata.replay import replay_record
 from minikafka.network.exchange import complete_exchange
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.records.builder import build_batch
@@ -128,7 +129,8 @@ async def test_answers_and_files_are_those_of_single_requests(both, config, writ
 async def test_the_checkpoint_learns_a_leader_epoch_that_a_burst_begins(both):
     cluster, requests = both.single.cluster, [(request(12), 12, "x")] * 3
     send_together(both.single, requests)
-    cluster.replay(PartitionChangeRecord(topic_id=ORDERS, partition_id=1, leader=1))
+    replay_record(cluster.image, PartitionChangeRecord(topic_id=ORDERS, partition_id=1, leader=1))
+    cluster.replicas.partition("orders", 1).apply(cluster.image.partition("orders", 1))
     send_together(both.single, requests)
     checkpoint = cluster.replicas.directory / "orders-1/leader-epoch-checkpoint"
     assert checkpoint.read_text().splitlines()[2:] == ["0 0", "1 3"]
