@@ -28,6 +28,8 @@ SETTINGS = {
     "log.segment.delete.delay.ms": "200",
     # The cleaner begins when it is given something to do, not up to 15 s later.
     "log.cleaner.backoff.ms": "50",
+    # Apache Kafka would remove no deleted topic in its first 30 s.
+    "log.initial.task.delay.ms": "1000",
 }
 
 

@@ -66,7 +66,7 @@ class ProduceBatches(Scenario):
 
 def wait_until_removed(broker: RunningBroker, topic: str) -> None:
     """Until the files are gone: giving their pages back costs 0.1 s/GB, and no later round's."""
-    deadline = time.perf_counter() + 60  # Apache Kafka removes nothing in its first 30 s
+    deadline = time.perf_counter() + 60
     while any(broker.log_dir.glob(f"{topic}*")):
         assert time.perf_counter() < deadline, f"{topic} is still on the disk"
         time.sleep(0.02)

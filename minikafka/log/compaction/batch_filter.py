@@ -7,10 +7,12 @@ stay keep their bytes. A batch of which everything stays is not touched at all, 
 tombstones may go, and the timestamps are written relative to that (KIP-534).
 """
 
-from collections.abc import Generator
+import itertools
+from collections.abc import Generator, Iterator
 
 from minikafka.log.compaction.batch_reader import records_of
-from minikafka.log.compaction.offset_map import RECORD_BYTES, LiveOffsets, OffsetMap, record_steps
+from minikafka.log.compaction.offset_map import LiveOffsets, OffsetMap
+from minikafka.log.compaction.record_positions import record_bounds, record_offsets
 from minikafka.records.batch import (
     CONTROL_BIT,
     DELETE_HORIZON_BIT,
@@ -21,14 +23,14 @@ from minikafka.records.batch import (
     encode_batch,
 )
 from minikafka.records.compression import compress
-from minikafka.records.varint import MalformedRecordError, int64, read_varint, read_varlong, varint
+from minikafka.records.varint import int64, read_varint, read_varlong, varint
 
-RECORDS_PER_STEP = 40
+CANDIDATES_PER_STEP = 40
 
 Run = tuple[int, int]
 """(start, stop) of consecutive records in a decompressed body."""
-
-
+Candidate = tuple[int, int, int]
+"""(offset, start, stop) of one record."""
 Retained = tuple[int, bytes]
 """(largest timestamp, bytes) of what stays of a batch."""
 
@@ -47,9 +49,10 @@ def filter_batch(
     `horizon_ms` is the delete horizon for tombstones that have none yet.
     """
     keep_tombstones = not header.has_delete_horizon or wall_ms < header.base_timestamp
-    found = RecordFilter(header, batch)
-    for step in record_steps(header, RECORDS_PER_STEP):
-        found.keep(step, offsets, live, keep_tombstones=keep_tombstones)
+    data, start = records_of(header, batch)
+    found = RecordFilter(header, data)
+    for candidates in _candidates(data, start, record_offsets(header), live):
+        found.keep(candidates, offsets, keep_tombstones=keep_tombstones)
         yield 0
     if not found.kept_count:
         return None
@@ -59,14 +62,26 @@ def filter_batch(
     parts = []
     for start, stop in found.runs:
         if new_horizon_ms is None:
-            parts.append(found.data[start:stop])
+            parts.append(data[start:stop])
         else:
-            parts.append(restamp(found.data, (start, stop), header.base_timestamp, horizon_ms))
+            parts.append(restamp(data, (start, stop), header.base_timestamp, horizon_ms))
             yield 0
     is_append_time = header.attributes & TIMESTAMP_TYPE_BIT
     timestamp = header.max_timestamp if is_append_time else found.max_timestamp
     body = compress(header.codec, b"".join(parts))
     return timestamp, replace_records(header, body, found.kept_count, timestamp, new_horizon_ms)
+
+
+def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[list[Candidate]]:
+    """The records from `at` on that may be the newest of their keys, a step at a time."""
+    while left:
+        bounds = record_bounds(data, at, len(left))
+        count = len(bounds) - 1
+        indexes = list(itertools.compress(range(count), live.candidates(left[:count])))
+        for first in range(0, len(indexes) or 1, CANDIDATES_PER_STEP):
+            step = indexes[first : first + CANDIDATES_PER_STEP]
+            yield [(left[index], bounds[index], bounds[index + 1]) for index in step]
+        at, left = bounds[-1], left[count:]
 
 
 def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retained:
@@ -84,41 +99,27 @@ class RecordFilter:
     `max_timestamp` their largest timestamp, `has_tombstone` whether one of them has no value.
     """
 
-    def __init__(self, header: BatchHeader, batch: bytes) -> None:
-        self.data, self._position = records_of(header, batch)
+    def __init__(self, header: BatchHeader, data: bytes) -> None:
+        self._data = data
         self.runs: list[Run] = []
         self.kept_count = 0
         self.max_timestamp = NO_TIMESTAMP
         self.has_tombstone = False
         self._base_timestamp = header.base_timestamp
 
-    def keep(  # noqa: PLR0915 -- one loop on purpose, as in `records.record`
-        self, step: range, offsets: OffsetMap, live: LiveOffsets, *, keep_tombstones: bool
-    ) -> None:
-        """Look at the next records, whose offsets are `step`.
+    def keep(self, records: list[Candidate], offsets: OffsetMap, *, keep_tombstones: bool) -> None:
+        """Look at the next records.
 
         One stays if it has a key, is the newest of that key, and has a value or `keep_tombstones`.
         Raises MalformedRecordError, IndexError.
         """
-        data, latest, max_timestamp = self.data, offsets.latest, self.max_timestamp
-        run_start = run_stop = stop = self._position
-        for offset, is_candidate in zip(step, live.candidates(step), strict=True):
-            start = stop
-            byte = data[start]
-            if byte < 0x80:
-                length_bytes = 1
-                stop += RECORD_BYTES[byte]
-            elif (high := data[start + 1]) < 0x80:
-                length_bytes = 2
-                stop += RECORD_BYTES[byte] + high * 64
-            else:
-                length, at = read_varint(data, start)
-                if length < 0:
-                    raise MalformedRecordError("negative length of a record")
-                length_bytes, stop = at - start, at + length
-            if not is_candidate:
-                continue
-            at = start + length_bytes + 1
+        data, latest, max_timestamp = self._data, offsets.latest, self.max_timestamp
+        run_start = run_stop = 0
+        for offset, start, stop in records:
+            at = start
+            while data[at] >= 0x80:  # the length
+                at += 1
+            at += 2
             byte = data[at]
             if byte < 0x80:
                 delta, at = (byte >> 1) ^ -(byte & 1), at + 1
@@ -134,7 +135,8 @@ class RecordFilter:
             if (is_tombstone and not keep_tombstones) or offset < latest(data[at : at + length]):
                 continue
             self.kept_count += 1
-            self.has_tombstone = self.has_tombstone or bool(is_tombstone)
+            if is_tombstone:
+                self.has_tombstone = True
             max_timestamp = max(max_timestamp, self._base_timestamp + delta)
             if start != run_stop:
                 self._end_run(run_start, run_stop)
@@ -142,9 +144,6 @@ class RecordFilter:
             run_stop = stop
         self._end_run(run_start, run_stop)
         self.max_timestamp = max_timestamp
-        self._position = stop
-        if stop > len(data):
-            raise MalformedRecordError("the last record is cut short")
 
     def _end_run(self, start: int, stop: int) -> None:
         if stop > start:

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 
-from minikafka.log.compaction.batch_reader import BYTES_PER_STEP
 from minikafka.log.segment import Segment
 from minikafka.log.segment_files import CLEANED_SUFFIX
 from minikafka.runtime.disk import Disk
+
+BYTES_PER_STEP = 1 << 16
 
 
 class CleanedSegmentWriter:

@@ -31,7 +31,8 @@ from minikafka.log.compaction.batch_reader import read_batch, records_of
 from minikafka.log.compaction.cleaned_segment import CleanedSegmentWriter
 from minikafka.log.compaction.cleaned_transactions import CleanedTransactionMetadata
 from minikafka.log.compaction.dirty_range import DirtySpan
-from minikafka.log.compaction.offset_map import LiveOffsets, OffsetMap, record_steps
+from minikafka.log.compaction.offset_map import LiveOffsets, OffsetMap
+from minikafka.log.compaction.record_positions import record_offsets
 from minikafka.log.compaction.segment_groups import Group, group_segments
 from minikafka.log.errors import LogChangedError
 from minikafka.log.partition_log import PartitionLog
@@ -40,8 +41,6 @@ from minikafka.records.batch import HEADER_BYTES, NO_TIMESTAMP, BatchHeader
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.varint import MalformedRecordError
 from minikafka.runtime.disk import Disk
-
-KEYS_PER_STEP = 100
 
 _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
 """Raised for a batch that does not hold the records that its header promises."""
@@ -161,10 +160,9 @@ class Compaction:
         """The keys of a batch, up to where the map is full: but the first batch fits always."""
         offsets = self._offsets
         data, at = records_of(header, batch)
-        for step in record_steps(header, KEYS_PER_STEP):
+        for _ in offsets.put_records(data, at, record_offsets(header)):
             if offsets.is_full and offsets.latest_offset >= 0:
                 return
-            at = offsets.put_records(data, at, step)
             yield 0
 
     def find_live_offsets(self) -> Iterator[int]:

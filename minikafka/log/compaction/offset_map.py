@@ -3,20 +3,21 @@
 The map is bounded by `log.cleaner.dedupe.buffer.size`. What did not fit is left to the next pass:
 `latest_offset` says up to where the log has been looked at, everything behind it stays.
 
-Here a record's offset is the base offset of its batch plus its index there. That is below the real
-one in a batch with gaps, but orders the records in the same way and needs no decoding.
+Offsets are those of `record_offsets`, which need no decoding.
 
 Keys shorter than a digest, UUIDs among them, are kept as they are, longer ones as BLAKE2 digests,
-so that memory does not grow with them. (Kafka keeps MD5 digests of all.) The entries are spread
-over many small dicts: one large dict would stop the loop for many milliseconds whenever it grows.
+so that memory does not grow with them. (Kafka keeps MD5 digests of all.)
+
+One large dict would stop the loop for many milliseconds whenever it grows. So keys go into a small
+one, hundreds by one call, and when that is full its entries are spread over many shards.
 """
 
 from _blake2 import blake2b
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
-from struct import Struct
+from struct import Struct, unpack_from
 
-from minikafka.records.batch import BatchHeader
+from minikafka.log.compaction.record_positions import RECORD_BYTES, like_records
 from minikafka.records.varint import MalformedRecordError, read_varint
 
 ENTRY_BYTES = 160
@@ -24,27 +25,14 @@ ENTRY_BYTES = 160
 
 NO_OFFSET = -1
 
-RECORD_BYTES = [
-    1 << 40 if byte & 1 else 1 + (byte >> 7) + (byte & 0x7F) // 2 for byte in range(256)
-]
-"""What the first byte of a length of one or two bytes adds to the size of a record, the length's
-own bytes included. A negative length leads out of the batch."""
-
+_KEYS_PER_STEP = 100
 _KEY_LENGTH = [-1 if byte & 1 else byte >> 1 for byte in range(128)]
 _DIGEST_BYTES = 47  # with its header the most that fits into an allocation of 80 bytes
+RECENT_KEYS_MAX = 20_000
 _SHARDS = 256
 _MASK = _SHARDS - 1
-_OFFSETS_PER_STEP = 400
+_ENTRIES_PER_STEP = 400
 _unpack_head = Struct("7B").unpack_from  # no record is shorter
-
-
-def record_steps(header: BatchHeader, count: int) -> Iterator[range]:
-    """The offsets of a batch's records, `count` at a time."""
-    if header.record_count > header.last_offset_delta + 1:
-        raise MalformedRecordError("more records than offsets")
-    end = header.base_offset + header.record_count
-    for start in range(header.base_offset, end, count):
-        yield range(start, min(start + count, end))
 
 
 class OffsetMap:
@@ -57,29 +45,58 @@ class OffsetMap:
         self.capacity = max(1, int(memory_bytes * load_factor) // ENTRY_BYTES)
         self.latest_offset = NO_OFFSET
         self._size_bound = 0
+        self._recent: dict[bytes, int] = {}
         self._shards: list[dict[bytes, int]] = [{} for _ in range(_SHARDS)]
 
     @property
     def is_full(self) -> bool:
         """Whether it holds as many keys as it may."""
         if self._size_bound >= self.capacity:  # it counts records, which is cheaper than new keys
-            self._size_bound = sum(map(len, self._shards))
+            self._size_bound = len(self._recent) + sum(map(len, self._shards))
         return self._size_bound >= self.capacity
 
     def latest(self, key: bytes) -> int:
         """Offset of the newest record of `key`, -1 if it has none."""
         if len(key) >= _DIGEST_BYTES:
             key = blake2b(key, digest_size=_DIGEST_BYTES).digest()
+        if (offset := self._recent.get(key)) is not None:
+            return offset
         return self._shards[hash(key) & _MASK].get(key, NO_OFFSET)
 
-    def put_records(self, data: bytes, at: int, offsets: range) -> int:
+    def put_records(self, data: bytes, at: int, offsets: range) -> Iterator[None]:
         """Take the keys of the records with these offsets, which begin at `at` of decompressed
-        data; returns the position after them.
+        data; yields after each step, and may be abandoned there.
 
-        Most of the time of a pass is spent here, so the usual widths of varints are inlined.
         Raises MalformedRecordError, IndexError, struct.error.
         """
-        shards = self._shards
+        while offsets:
+            like = like_records(data, at, len(offsets))
+            if like is not None and 0 <= like.key_length < _DIGEST_BYTES:
+                count, size, key_end, key_length = like
+                layout = f"{key_end - key_length}x{key_length}s{size - key_end}x"
+                keys = unpack_from(layout * count, data, at)
+                self._recent.update(zip(keys, offsets, strict=False))
+                at += count * size
+            else:
+                count = min(len(offsets), _KEYS_PER_STEP)
+                at = self._put_each(data, at, offsets[:count])
+            self._size_bound += count
+            offsets = offsets[count:]
+            yield
+            if len(self._recent) >= RECENT_KEYS_MAX:
+                yield from self._spread_recent()
+
+    def _spread_recent(self) -> Iterator[None]:
+        recent, shards = self._recent, self._shards
+        while recent:
+            for _ in range(min(len(recent), _ENTRIES_PER_STEP)):
+                key, offset = recent.popitem()
+                shards[hash(key) & _MASK][key] = offset
+            yield
+
+    def _put_each(self, data: bytes, at: int, offsets: range) -> int:
+        """Returns the position after the records. The usual widths of varints are inlined."""
+        recent = self._recent
         for offset in offsets:
             # Named for a length of two bytes, and timestamp and offset deltas of one.
             low, high, attributes, stamp, delta, key_length, following = _unpack_head(data, at)
@@ -104,24 +121,24 @@ class OffsetMap:
                 key = data[key_at : key_at + length]
                 if length >= _DIGEST_BYTES:
                     key = blake2b(key, digest_size=_DIGEST_BYTES).digest()
-                shards[hash(key) & _MASK][key] = offset
-        self._size_bound += len(offsets)
+                recent[key] = offset
         if at > len(data):
             raise MalformedRecordError("the last record is cut short")
         return at
 
     def newest_offsets(self) -> Iterator[Iterable[int]]:
-        """The offsets of all keys, in small parts whose number does not depend on the hash seed."""
-        offsets = chain.from_iterable(shard.values() for shard in self._shards)
-        while part := list(islice(offsets, _OFFSETS_PER_STEP)):
+        """The offsets of all keys, and some older ones of recent keys; in small parts whose number
+        does not depend on the hash seed."""
+        offsets = chain.from_iterable(each.values() for each in (self._recent, *self._shards))
+        while part := list(islice(offsets, _ENTRIES_PER_STEP)):
             yield part
 
     def clear(self) -> Iterator[None]:
         """Forget everything, a small part with each step."""
         self.latest_offset = NO_OFFSET
         self._size_bound = 0
-        for shard in self._shards:
-            shard.clear()
+        for entries in (self._recent, *self._shards):
+            entries.clear()
             yield
 
 

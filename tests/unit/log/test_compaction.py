@@ -12,7 +12,7 @@ from unit.log.making import NOW_MS, append, batch, headers, open_log, stored
 from minikafka.log.compaction.cleaner_offsets import CleanerOffsets
 from minikafka.log.compaction.compaction_pass import compact
 from minikafka.log.compaction.dirty_range import dirty_span, is_due
-from minikafka.log.compaction.offset_map import ENTRY_BYTES, OffsetMap
+from minikafka.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
 from minikafka.log.errors import CorruptLogError, LogChangedError
 from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import HEADER_BYTES
@@ -242,7 +242,7 @@ async def test_keys_are_told_apart_long_and_short(bench: Bench) -> None:
     offsets = OffsetMap(ENTRY_BYTES * 6)
     keys = [b"", b"a", b"b" * 46, b"b" * 47, b"b" * 48, b"c" * 1000]
     records = build_batch([(NOW_MS, key, b"", ()) for key in keys])[HEADER_BYTES:]
-    offsets.put_records(records, 0, range(len(keys)))
+    list(offsets.put_records(records, 0, range(len(keys))))
     assert [offsets.latest(key) for key in keys] == list(range(6))
     assert offsets.latest(b"d" * 1000) == -1
     assert offsets.is_full
@@ -268,6 +268,38 @@ async def test_records_of_every_varint_width_are_compacted(bench: Bench) -> None
     for _ in range(2):  # the second time the batches have gaps
         await bench.clean(keys_max=10_000)
         assert list(records(stored(bench.log))) == expected
+
+
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])
+async def test_runs_of_like_records_are_compacted(bench: Bench, codec: Codec) -> None:
+    """Neighbouring runs often have the same size, and differ only in where their keys end."""
+    draw, written = Random(2), []
+    for _ in range(60):
+        width, delay_ms = draw.choice([4, 5, 46, 47, 70]), draw.choice([0, 1, 70])
+        value = draw.choice([None, bytes(80 - width), bytes(80 - width)])
+        has_keys = draw.random() < 0.9
+        for _ in range(draw.choice([1, 8, 9, 10, 100, 900])):
+            key = b"%0*d" % (width, draw.randrange(300)) if has_keys else None
+            written.append((NOW_MS + delay_ms, key, value, ()))
+    append(bench.log, memoryview(bytearray(build_batch(written, codec=codec))))
+    bench.log.roll(NOW_MS)
+    newest = {each.key: each for each in records(stored(bench.log)) if each.key is not None}
+    expected = sorted(newest.values(), key=lambda record: record.offset)
+    for _ in range(2):  # the second time the batch has gaps
+        await bench.clean(keys_max=10_000)
+        assert list(records(stored(bench.log))) == expected
+
+
+async def test_more_keys_than_the_recent_ones(bench: Bench) -> None:
+    count = RECENT_KEYS_MAX * 3 // 2
+    for value in "12":
+        put(bench.log, *[(f"{n:06}", value) for n in range(count)])
+    put(bench.log, ("000000", "3"))
+    await bench.clean(keys_max=2 * count)
+    assert texts(bench.log) == [
+        *(f"{count + n} {n:06}=2" for n in range(1, count)),
+        f"{2 * count} 000000=3",
+    ]
 
 
 async def test_small_neighbours_become_one_segment(bench: Bench) -> None:
