@@ -116,15 +116,13 @@ def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) 
     """Delete what an interrupted deletion or compaction left; finish an interrupted swap.
 
     A `.swap` file is a compacted segment that was complete: it takes the place of the segments it
-    was made from. Its indexes are made anew.
+    was made from. Its offset and time indexes are made anew.
     """
-    for name in list(names):
-        if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, ".tmp")) or (
-            name.endswith(SWAP_SUFFIX) and not name.endswith(LOG_SUFFIX + SWAP_SUFFIX)
-        ):
-            disk.unlink(f"{directory}/{names.pop(name).name}")
     for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
-        _finish_swap(disk, directory, names, names.pop(name))
+        _finish_swap(disk, directory, names, names[name])
+    for name in list(names):
+        if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
+            disk.unlink(f"{directory}/{names.pop(name).name}")
     logs = set(_offsets_of(names, LOG_SUFFIX))
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in _offsets_of(names, suffix):
@@ -153,9 +151,10 @@ def _finish_swap(
         if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
             disk.unlink(f"{directory}/{name}")
             del names[name]
-    final = f"{base:020d}{LOG_SUFFIX}"
-    disk.rename(path, f"{directory}/{final}")
-    names[final] = FileStatus(final, swap.size, swap.modified_ms, is_directory=False)
+    for final in (f"{base:020d}{TRANSACTION_INDEX_SUFFIX}", f"{base:020d}{LOG_SUFFIX}"):
+        if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:
+            disk.rename(f"{directory}/{found.name}", f"{directory}/{final}")
+            names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
 
 
 def _attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:

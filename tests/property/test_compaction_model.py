@@ -14,9 +14,11 @@ from random import Random
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from unit.log.compaction_world import story
+from unit.log.compacting import clean, end_transaction, put
+from unit.log.compaction_world import World, story
 
 from minikafka.sim.disk import CrashTiming
+from minikafka.sim.errors import ProcessGone
 
 STORIES = int(os.environ.get("COMPACTION_STORIES", "80"))
 PASSES = 6
@@ -49,3 +51,19 @@ def test_a_crash_at_every_file_operation_of_a_pass(power: bool, moment: CrashTim
                     break  # the pass has fewer operations
                 operations += 1
     assert operations >= 8 * PASSES
+
+
+async def test_an_interrupted_swap_keeps_the_transaction_index() -> None:
+    for operation in count(1):
+        world = World(Random(0))
+        put(world.log, ("a", "x"), producer=(7, 0, 0), transactional=True, roll=False)
+        end_transaction(world.log, 7, 0, committed=False)
+        recovery_point = await world.log.flush()
+        world.disk.crash_at(operation, power=False, moment="after")
+        try:
+            await clean(world.mount, world.log)
+            break
+        except ProcessGone:
+            world.restart(recovery_point)
+        assert len(world.log.reader.aborted_transactions(0, 2)) == 1, operation
+    assert operation > 10

@@ -56,10 +56,12 @@ class CleanedTransactionMetadata:
         marker = read_marker(header, batch)
         if marker is None:
             return False
+        # Also for an abort that its index has lost: without the marker it would be open for ever.
+        if header.producer_id in self._committed:
+            self._committed.remove(header.producer_id)
+            return False
         if marker.committed:
-            has_data = header.producer_id in self._committed
-            self._committed.discard(header.producer_id)
-            return not has_data
+            return True
         entry, has_data = self._aborted.pop(header.producer_id, (None, False))
         if entry is not None and has_data:
             self.transaction_index.append(entry)

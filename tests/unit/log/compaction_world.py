@@ -163,11 +163,11 @@ class World:
         self.disk.cancel_crash()
         return done
 
-    def restart(self) -> None:
-        """Killed, and opened again by whoever believes nothing."""
+    def restart(self, recovery_point: int = 0) -> None:
+        """Killed, and opened again; by default nothing is believed."""
         self.disk.crash(power=False)
         self.mount = self.disk.mount()
-        self.log = self._open(recovery_point=0)
+        self.log = self._open(recovery_point)
 
     # -- what must hold ---------------------------------------------------------------------------
 

@@ -153,6 +153,17 @@ async def test_aborted_records_go_and_their_marker_follows_later(bench: Bench) -
     assert [header.base_offset for header in headers(stored(bench.log))] == [0, 4]
 
 
+async def test_an_abort_marker_stays_with_a_batch_that_the_index_has_lost(bench: Bench) -> None:
+    put(bench.log, ("a", "x"), producer=(7, 0, 0), transactional=True, roll=False)
+    end_transaction(bench.log, 7, 0, committed=False)
+    put(bench.log, ("b", "1"))
+    await bench.clean()
+    bench.log.segments.all[0].transaction_index.replace([])
+    for days in (1, 3):
+        await bench.clean(wall_ms=NOW_MS + days * DAY_MS)
+    assert shape(bench.log) == [(0, 0, 0), (1, 1, 1), (2, 2, 1)]
+
+
 async def test_nothing_above_an_open_transaction_is_compacted(bench: Bench) -> None:
     put(bench.log, ("a", "1"))
     put(bench.log, ("a", "2"), producer=(7, 0, 0), transactional=True)
