@@ -26,8 +26,6 @@ SETTINGS = {
     # Topics of past rounds leave the page cache before they are written back to the disk, and
     # before the next round is measured (see `ProduceBatches`).
     "log.segment.delete.delay.ms": "200",
-    # The cleaner begins when it is given something to do, not up to 15 s later.
-    "log.cleaner.backoff.ms": "50",
     # Apache Kafka would remove no deleted topic in its first 30 s.
     "log.initial.task.delay.ms": "1000",
 }
@@ -60,7 +58,7 @@ class Comparison:
         """Every round starts a broker on empty storage, which runs all scenarios."""
         for number in range(self.rounds):
             for name, _ in self._order(number):
-                broker = self._broker(name, f"{name}-{number}")
+                broker = self._broker(name, f"{name}-{number}", scenarios)
                 try:
                     if scenarios[0].name != "start":
                         broker.format()
@@ -74,7 +72,7 @@ class Comparison:
 
     def _on_lasting_brokers(self, scenarios: Sequence[Scenario]) -> None:
         """Both brokers keep running; one is idle while the other is measured."""
-        with self._running_brokers() as brokers:
+        with self._running_brokers(scenarios) as brokers:
             for scenario in scenarios:
                 for name, broker in brokers.items():
                     scenario.prepare(broker)
@@ -87,11 +85,11 @@ class Comparison:
                     scenario.finish(broker)
 
     @contextmanager
-    def _running_brokers(self) -> Iterator[dict[str, RunningBroker]]:
+    def _running_brokers(self, scenarios: Sequence[Scenario]) -> Iterator[dict[str, RunningBroker]]:
         brokers: dict[str, RunningBroker] = {}
         try:
             for name in self.contestants:
-                broker = self._broker(name, name)
+                broker = self._broker(name, name, scenarios)
                 brokers[name] = broker
                 broker.format()
                 broker.start()
@@ -100,10 +98,11 @@ class Comparison:
             for broker in brokers.values():
                 broker.kill()
 
-    def _broker(self, name: str, directory: str) -> RunningBroker:
+    def _broker(self, name: str, directory: str, scenarios: Sequence[Scenario]) -> RunningBroker:
         packages = self._baseline if self._baseline and name == BASELINE else PROJECT
         software = self.contestants[name]
-        return RunningBroker(self.directory / directory, SETTINGS, software, packages=packages)
+        settings = SETTINGS | dict(item for each in scenarios for item in each.settings)
+        return RunningBroker(self.directory / directory, settings, software, packages=packages)
 
     def _order(self, number: int) -> list[tuple[str, Software]]:
         """The order of the brokers alternates."""

@@ -38,6 +38,8 @@ class Compaction(Scenario):
     """
 
     extra = True
+    # The cleaner begins when it is given something to do, not up to 15 s later.
+    settings = (("log.cleaner.backoff.ms", "50"),)
 
     def __init__(self, *, record_bytes: int, records: int, keys: int, varied: bool = False) -> None:
         """`varied`: values of half to one and a half `record_bytes`, and keys of 12 to 36 bytes."""

@@ -33,7 +33,7 @@ class Partitions(Scenario):
             Figure("connecting_ms", "to a new connection after each CreateTopics", "ms", 1.0),
             Figure("rss_mb", "RSS with them", "MB", 0.4),
             Figure("open_files", "open files", ""),
-            Figure("idle_cpu", "CPU while nothing is asked", "ms/s"),
+            Figure("idle_cpu", "CPU while nothing is asked", "ms/s", at_most=10),
             Figure("produce_ms", "produce to one of them, p50", "ms"),
             Figure("produce_p99_ms", "produce to one of them, p99", "ms"),
             Figure("metadata_ms", "Metadata of 1,000 of them, p50", "ms"),
