@@ -16,26 +16,33 @@ _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
 _GOALS_MS = {
     "one broker: fixture asked for → first answer": 150,
-    "… from the test's collection": None,
+    "… from before the test file imports the SDK": None,
+    "… asked for in a file that imports no client": 150,
     "three brokers: fixture asked for → all have answered": 500,
     "emptying after a test (median)": 10,
     "twenty tests, with the broker's start": 2000,
 }
 
 
-def _run(plugin: str, *tests: str) -> dict[str, list[tuple[float, float]]]:
+_UNUSED_GOAL_MS = 5
+_UNUSED_PAIRS = 25
+_TIMED_PYTEST = """
+import pytest, sys, time
+began_s = time.process_time()
+assert pytest.main(sys.argv[1:]) == 0
+print(time.process_time() - began_s)
+"""
+_ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
+
+
+def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
     """(start, stop) in seconds by phase, in the order of the tests."""
-    environment = {
-        **os.environ,
-        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-        "PYTHONDONTWRITEBYTECODE": "",
-    }
     with tempfile.TemporaryDirectory() as scratch:
         command = [sys.executable, "-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}"]
         command += [f"--basetemp={scratch}", "-p", "bench.testing.stopwatch", "-p", plugin]
-        command += [f"bench/testing/suite.py::{test}" for test in tests]
+        command += [f"bench/testing/{tests}"]
         done = subprocess.run(
-            command, cwd=_ROOT, env=environment, capture_output=True, text=True, check=False
+            command, cwd=_ROOT, env=_ENVIRONMENT, capture_output=True, text=True, check=False
         )
     if done.returncode:
         sys.exit(done.stdout + done.stderr)
@@ -49,14 +56,35 @@ def _run(plugin: str, *tests: str) -> dict[str, list[tuple[float, float]]]:
 
 def _measure(plugin: str) -> list[float]:
     """The figures of `_GOALS_MS`, in seconds."""
-    one, three = _run(plugin, "test_one", "test_twenty"), _run(plugin, "test_three")
+    one = _run(plugin, "suite.py")
+    bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
     return [
         one["call"][0][1] - one["setup"][0][0],
         one["call"][0][1] - one["collected"][0][0],
+        bare["call"][0][1] - bare["setup"][0][0],
         three["call"][0][1] - three["setup"][0][0],
         median(stop_s - start_s for start_s, stop_s in one["teardown"][1:]),
         one["teardown"][-1][1] - one["collected"][0][0],
     ]
+
+
+def _unused_plugin_ms() -> float:
+    """The CPU time that loading the plugin adds to a run without brokers."""
+    with tempfile.TemporaryDirectory() as project:
+        Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
+
+        def run_s(*options: str) -> float:
+            command = [sys.executable, "-c", _TIMED_PYTEST, *options]
+            return float(
+                subprocess.check_output(command, cwd=project, env=_ENVIRONMENT).split()[-1]
+            )
+
+        return 1000 * median(run_s("-p", _KIT) - run_s() for _ in range(_UNUSED_PAIRS))
+
+
+def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
+    goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
+    print(f"| {name} | {ours_ms:,.1f} ms | {other} | {goal} |")
 
 
 def main() -> None:
@@ -70,8 +98,8 @@ def main() -> None:
     for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
-        goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
-        print(f"| {name} | {ours_ms:,.1f} ms | {other} | {goal} |")
+        _print_row(name, ours_ms, other, goal_ms)
+    _print_row("the plugin in a run that does not use it", _unused_plugin_ms(), "", _UNUSED_GOAL_MS)
 
 
 if __name__ == "__main__":

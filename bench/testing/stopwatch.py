@@ -7,9 +7,10 @@ import pytest
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_itemcollected() -> None:
+def pytest_collectstart(collector: pytest.Collector) -> None:
     """The kit begins to load its broker at this moment, so the clock starts here."""
-    _say("collected", time.time(), time.time())
+    if isinstance(collector, pytest.Module):
+        _say("collected", time.time(), time.time())
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:

@@ -6,6 +6,7 @@ PYTEST_DONT_REWRITE
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
@@ -21,6 +22,13 @@ if TYPE_CHECKING:
 
 _POOL = "minikafka-pool"
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
+_CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
+_TEST_WITH_FIXTURE = (
+    rb"def test\w*\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
+)
+_FILES_READ = pytest.StashKey[int]()
+_FILES_READ_MAX = 16
+"""A run without brokers pays for reading them, and a larger suite needs no head start."""
 
 
 class _PlainImports:
@@ -53,13 +61,41 @@ def pytest_configure(config: pytest.Config) -> None:
     )
 
 
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    """Have the broker's code loaded, in its own process, while a test file imports its clients."""
+    config = collector.config
+    count = config.stash.get(_FILES_READ, 0)
+    if isinstance(collector, pytest.Module) and count < _FILES_READ_MAX:
+        config.stash[_FILES_READ] = count + 1
+        with suppress(OSError):  # the import or the fixture meets it again, and reports it
+            is_whole = not any("::" in argument for argument in config.args)
+            source = collector.path.read_bytes()
+            if is_whole and _asks_for_fixture(source, config) and _all_will_run(config):
+                _pool(config)
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Have the broker's code loaded, in its own process, while the other tests are collected."""
-    if "_minikafka_pool" in getattr(item, "fixturenames", ()) and sys.platform != "win32":
-        may_not_run = any(item.config.getoption(name, None) for name in _SELECTING_OPTIONS)
-        if not may_not_run:
-            with suppress(OSError):  # the fixture tries again, and fails only its test
-                _pool(item.config)
+    """The same while the other tests are collected, however this one comes by its broker."""
+    names = getattr(item, "fixturenames", ())
+    if "_minikafka_pool" in names and _all_will_run(item.config):
+        with suppress(OSError):  # the fixture tries again, and fails only its test
+            _pool(item.config)
+        if any(name in names for name in _CLIENT_FIXTURES):
+            import_module("minikafka_client")
+
+
+def _asks_for_fixture(source: bytes, config: pytest.Config) -> bool:
+    """Whether a test's parameter has the name of a fixture here, and of none of the project's."""
+    found = re.search(_TEST_WITH_FIXTURE, source) if b"kafka" in source else None
+    if found is None or re.search(rb"(def |from .* import .*|name=.)\b%b\b" % found[1], source):
+        return False
+    others = config.pluginmanager.get_plugins() - {sys.modules[__name__]}
+    return not any(hasattr(plugin, found[1].decode()) for plugin in others)
+
+
+def _all_will_run(config: pytest.Config) -> bool:
+    is_selecting = any(config.getoption(name, None) for name in _SELECTING_OPTIONS)
+    return not is_selecting and sys.platform != "win32"
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

@@ -35,6 +35,15 @@ def test_asks(request, monkeypatch):
         patch.setattr(sys, "platform", "win32")
         request.getfixturevalue("kafka")
 """
+HEAD_START = """
+import sys
+
+has_begun = "minikafka.testing.pool" in sys.modules
+{own_fixture}
+def test_it(tmp_path, {fixture}):
+    assert has_begun == {is_ours}
+"""
+OWN_FIXTURE = "import pytest\n@pytest.fixture\ndef {}(): pass"
 HANGING = """
 import signal
 
@@ -72,6 +81,23 @@ def test_only_a_test_that_asks_pays_or_fails_on_windows(project):
     said = project.run(*project.pytest(project.write("test_it.py", ON_WINDOWS)), code=1)
     assert "1 failed, 1 passed" in said, said
     assert "\nminikafka's broker needs Linux or macOS; on Windows, use WSL.\n" in said
+
+
+def test_the_broker_loads_during_the_import_of_the_first_file_that_asks_for_it(project):
+    project.write("conftest.py", OWN_FIXTURE.format("kafka_producer"))
+    cases = [
+        ("kafka_producer", ""),
+        ("kafka_admin", OWN_FIXTURE.format("kafka_admin")),
+        ("kafka", ""),
+    ]
+    files = [
+        project.write(
+            f"test_{number}.py",
+            HEAD_START.format(fixture=fixture, own_fixture=own, is_ours=fixture == "kafka"),
+        )
+        for number, (fixture, own) in enumerate(cases)
+    ]
+    assert "3 passed" in project.run(*project.pytest(*files))
 
 
 def test_nothing_is_left_after_sigkill(project):

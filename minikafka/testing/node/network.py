@@ -98,13 +98,17 @@ class NodeLoop(uvloop.Loop):
 
     network: Network
 
-    async def create_server(self, factory: Callable[[], Any], *where: Any, **options: Any) -> Any:  # type: ignore[override]  # the one form that a broker uses
+    async def create_server(
+        self, factory: Callable[[], Any], host: str | None, port: int, **options: Any
+    ) -> Any:  # type: ignore[override]  # the one form that a broker uses
         def accept() -> Any:
             connection = factory()
             is_client = connection.listener == CLIENT_LISTENER
             return self.network.relay(connection, CLIENTS) if is_client else connection
 
-        return await super().create_server(accept, *where, **options)
+        # For a host given as text uvloop imports the IDNA codec, which takes 3 ms.
+        hosts: Any = [host.encode()] if host else None
+        return await super().create_server(accept, hosts, port, **options)
 
     async def create_connection(  # type: ignore[override]  # the one form that a broker uses
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
