@@ -8,7 +8,7 @@ import sys
 import tempfile
 from collections import defaultdict
 from pathlib import Path
-from statistics import median
+from statistics import median, quantiles
 
 from harness import apache
 
@@ -79,7 +79,10 @@ def _unused_plugin_ms() -> float:
                 subprocess.check_output(command, cwd=project, env=_ENVIRONMENT).split()[-1]
             )
 
-        return 1000 * median(run_s("-p", _KIT) - run_s() for _ in range(_UNUSED_PAIRS))
+        pairs = [(run_s("-p", _KIT), run_s()) for _ in range(_UNUSED_PAIRS)]
+    # Lower quartiles: what disturbs a run adds many times the difference.
+    loaded_s, absent_s = (quantiles(runs)[0] for runs in zip(*pairs, strict=True))
+    return 1000 * (loaded_s - absent_s)
 
 
 def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
