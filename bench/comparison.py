@@ -9,8 +9,8 @@ from pathlib import Path
 
 from harness.broker import PROJECT, RunningBroker, Software
 
-from bench import machine_memory
 from bench.scenario import Figures, Scenario
+from minikafka.experiments.lab import machine_memory
 
 # Scenario name to contestant name to the figures of each round.
 Results = dict[str, dict[str, list[Figures]]]

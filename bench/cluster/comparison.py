@@ -11,9 +11,9 @@ from pathlib import Path
 from harness.broker import Software
 from harness.cluster import RunningCluster
 
-from bench import machine_memory
 from bench.cluster.scenario import ClusterScenario
 from bench.comparison import BASELINE, FLOOR, Results
+from minikafka.experiments.lab import machine_memory
 
 NODES = 3
 SETTINGS = {

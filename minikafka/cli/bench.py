@@ -14,6 +14,7 @@ from minikafka.cli.running import connected, run_async
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Experiment, Options
+from minikafka.experiments.lab.target import require_topic_deletion
 from minikafka.experiments.profiling import LOADS, profile
 from minikafka.experiments.report.files import write_html, write_markdown
 from minikafka.experiments.report.markdown import page_markdown
@@ -57,7 +58,8 @@ def _run(options: Namespace) -> int:
     experiments = _select(options.names, by_address=bootstrap is not None)
 
     async def reach() -> int:
-        async with connected(Admin(bootstrap, **client_options), bootstrap):
+        async with connected(Admin(bootstrap, **client_options), bootstrap) as admin:
+            await require_topic_deletion(admin)
             return OK
 
     if bootstrap is None and (client_options or options.command_config):
@@ -111,6 +113,8 @@ def _profile(options: Namespace) -> int:
     if options.seconds < 1:
         raise UsageError(f"--seconds wants a number from 1 up, not {options.seconds}")
     output = options.output or options.results / f"{options.load}.svg"
+    if output.is_dir():
+        raise UsageError(f"{output} is a directory: --output wants the name of a file")
     output.parent.mkdir(parents=True, exist_ok=True)
 
     async def work() -> int:

@@ -2,16 +2,17 @@
 
 import asyncio
 import logging
+import os
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TextIO
 
 from minikafka import __version__
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Experiment, Measurement, Options
+from minikafka.experiments.experiment import Experiment, Measurement, Options, Venue
 from minikafka.experiments.lab.meters import OtherLoad, describe_machine, now_s
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Row, median_rows
@@ -48,6 +49,8 @@ def run_all(
         progress.flush()
 
     directory.mkdir(parents=True, exist_ok=True)
+    if not os.access(directory, os.W_OK):
+        raise ExperimentError(f"results cannot be written to {directory}")
     results = []
     for number, experiment in enumerate(experiments, 1):
         show(f"[{number}/{len(experiments)}] {experiment.name} ")
@@ -71,8 +74,10 @@ def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[]
     """Take all its measurements. Raises ExperimentError, or the error of a client or cluster."""
     started_s, other_load = now_s(), OtherLoad()
     rows = {}
-    with _without_logging():
-        for each in experiment.measurements:
+    for each in experiment.measurements:
+        # Of a cluster that is given by address, the clients' warnings are news.
+        is_given = options.bootstrap is not None and each.venue is Venue.ANY_CLUSTER
+        with nullcontext() if is_given else _without_logging():
             rounds = [_round(each, options, on_row) for _ in range(each.round_count(options.full))]
             rows[each.name] = median_rows(rounds)
     run = Run(

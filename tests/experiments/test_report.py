@@ -67,6 +67,7 @@ def test_what_could_not_be_measured_is_neither_confirmed_nor_drawn(tmp_path: Pat
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()
     (result,) = load_results(EXPERIMENTS, tmp_path)
+    assert "Only partly measured" in page_of(result).summary
     assert "Not measured: They cost CPU (factor): n/a" in text_of(result)
     assert "![CPU of all brokers]" not in page_markdown(page_of(result), lambda _: "picture")
 

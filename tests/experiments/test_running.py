@@ -35,9 +35,12 @@ def test_transcripts_bear_out_their_answers(tmp_path: Path, capsys: Captured) ->
 
 
 def test_a_cluster_given_by_address_is_left_as_it_was(tmp_path: Path, capsys: Captured) -> None:
-    with Cluster() as kafka:
+    with Cluster(config={"message.max.bytes": 100, "log.cleanup.policy": "compact"}) as kafka:
         kafka.create_topic("minikafka-bench-of-a-colleague")
         words = ["bench", "run", "null-keys", "-b", kafka.bootstrap, f"--results={tmp_path}"]
+        with kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
+            assert main(words) == 1
+        assert "nothing was run" in capsys.readouterr().err
         with kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
             assert main([*words, "--strict"]) == 1
         assert "null-keys  FAILED" in capsys.readouterr().err
@@ -80,6 +83,7 @@ def test_sigterm_leaves_no_broker_and_no_data(
         ("run acks -X client.id=me", 2, "--bootstrap-server"),
         ("run acks -b ADDRESS -X socket.connection.setup.timeout.ms=50", 1, "no broker answers"),
         ("report", 1, "first `minikafka bench run all`"),
+        ("profile -o .", 2, "is a directory"),
         ("profile idle", 2, "there is no load 'idle'"),
         ("profile --seconds 0", 2, "from 1 up"),
     ],

@@ -7,6 +7,7 @@ from itertools import cycle
 from typing import Any, Final
 
 from minikafka.experiments.errors import ExperimentError
+from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch, now_s
 from minikafka.experiments.lab.target import Target
 from minikafka_client import LATEST, Delivery, Producer, TopicPartition
@@ -42,6 +43,7 @@ async def produce_bulk(
     await _until_readable(target, topic, partitions, 0)
     async with target.producer(buffer_bytes=_BUFFER_BYTES, **options) as producer:
         await _warm_up(producer, topic, partitions)
+        machine_memory.touch(passes * pass_bytes * len(target.pids) * 3 // 2)
         watch = Stopwatch(target.pids)
         if scatter:
             await _scatter(producer, topic, [*values] * passes, partitions)

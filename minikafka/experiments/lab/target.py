@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
+from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Options
 from minikafka.experiments.lab.processes import local_brokers
 from minikafka.protocol.errors import ErrorCode
@@ -15,6 +16,13 @@ _PREFIX: Final = "minikafka-bench-"
 _MOST_AT_ONCE: Final = 5_000
 """A controller refuses an operation of more than 10,000 metadata records."""
 _ALREADY_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.GROUP_ID_NOT_FOUND)
+_TOPIC_DEFAULTS: Final = {
+    "min.insync.replicas": "1",
+    "max.message.bytes": "1048588",
+    "cleanup.policy": "delete",
+    "compression.type": "producer",
+}
+"""Kafka's own, which the loads rely on and a cluster may have changed."""
 _FREE_DISK_AT_ONCE: Final = {"log.segment.delete.delay.ms": "0"}
 
 
@@ -43,7 +51,7 @@ class Target:
     ) -> AsyncIterator[str]:
         """A new topic with a unique name, deleted after the block."""
         name = _unique_name()
-        configs = {"min.insync.replicas": "1", **(configs or {})}
+        configs = {**_TOPIC_DEFAULTS, **(configs or {})}
         try:
             await self.admin.create_topic(
                 NewTopic(name, min(partitions, _MOST_AT_ONCE), replicas, configs)
@@ -91,6 +99,16 @@ async def open_target(
         if options.bootstrap is not None:
             broker_ids = [node.node_id for node in (await admin.describe_cluster()).nodes]
         yield Target(bootstrap, options.client_options, admin, broker_ids, pids)
+
+
+async def require_topic_deletion(admin: Admin) -> None:
+    """Raises ExperimentError if the topics of experiments would stay on the cluster."""
+    try:
+        await _delete(admin.delete_topic(_unique_name()))
+    except BrokerError as error:
+        raise ExperimentError(
+            f"nothing was run, because topics cannot be deleted: {error}"
+        ) from error
 
 
 def _unique_name() -> str:

@@ -1,5 +1,6 @@
 """Writes reports to disk. Both forms need matplotlib, and raise ExperimentError without it."""
 
+import os
 from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
@@ -41,6 +42,8 @@ def _write_page(page: Page, directory: Path) -> None:
 
 
 def _to_svg(chart: Chart) -> str:
+    # No backend is needed, and a notebook's, from another environment, would fail the import.
+    os.environ.pop("MPLBACKEND", None)
     try:
         from minikafka.experiments.report.charts import to_svg
     except ModuleNotFoundError as error:

@@ -64,6 +64,8 @@ def page_of(result: Result) -> Page:
     summary = _one_line(answer.summary)
     if answer.refuted:
         summary += " (Not fully borne out by this run.)"
+    elif any(claim.holds is None for claim in answer.claims):
+        summary += " (Only partly measured by this run.)"
     blocks = [*_answer(result, answer), *_evidence(result, answer)]
     return Page(result.experiment.name, result.experiment.question, summary, blocks)
 

@@ -69,9 +69,11 @@ def explain(sensors: Table, bulk: Table) -> Answer:
     small, large, huge = (bulk.row(0, size) for size in (_DEFAULT_BATCH, 262_144, _HUGE_BATCH))
     lingering = bulk.row(100, _HUGE_BATCH)
     saved = ratio(none.requests_s - twenty.requests_s, none.requests_s - extreme.requests_s)
+    small_s, large_s, huge_s = (1 / each.mb_s for each in (small, large, huge))
+    faster = ratio(small_s - large_s, small_s - min(large_s, huge_s))
     return Answer(
-        summary="""Small records gain from `linger.ms` up to 5–20 ms, bulk data from `batch.size`
-            up to about 256 KiB. Waiting 100 ms adds little but latency.""",
+        summary="""Small records gain from `linger.ms` up to 5–20 ms; waiting 100 ms adds little but
+            latency. Bulk data gains from `batch.size`, most of it by 256 KiB.""",
         finding=f"""The sensors cause {none.requests_s} requests a second without lingering,
             {five.requests_s} with 5 ms and {twenty.requests_s} with 20 ms. With 100 ms and
             1,000,000 bytes it is {extreme.requests_s}, and the median record waits
@@ -94,7 +96,7 @@ def explain(sensors: Table, bulk: Table) -> Answer:
             Claim("20 ms save most of the requests that 100 ms save (share)", saved, at_least=0.8),
             Claim("100 ms delay the median record (ms)", extreme.p50_ms - none.p50_ms, at_least=30),
             Claim("256 KiB beat 16 KiB (factor)", ratio(large.mb_s, small.mb_s), at_least=1.3),
-            Claim("1 MB gains little more (factor)", ratio(huge.mb_s, large.mb_s), at_most=1.4),
+            Claim("256 KiB save most of the time that can be saved (share)", faster, at_least=0.8),
             Claim("Bulk ignores lingering (factor)", ratio(lingering.mb_s, huge.mb_s), 0.6, 1.5),
         ],
     )

@@ -12,7 +12,7 @@ from pathlib import Path
 _CHUNK = bytes(1 << 20)
 
 
-def touch(size_bytes: int, directory: Path) -> None:
+def touch(size_bytes: int, directory: Path | None = None) -> None:
     """Have `size_bytes` of page cache backed by the host, and free them for the next file.
 
     By way of a file on the brokers' disk: memory that a process has had for itself is no cheaper
