@@ -98,9 +98,9 @@ class NodeLoop(uvloop.Loop):
 
     network: Network
 
-    async def create_server(
+    async def create_server(  # type: ignore[override]  # the one form that a broker uses
         self, factory: Callable[[], Any], host: str | None, port: int, **options: Any
-    ) -> Any:  # type: ignore[override]  # the one form that a broker uses
+    ) -> Any:
         def accept() -> Any:
             connection = factory()
             is_client = connection.listener == CLIENT_LISTENER
