@@ -82,7 +82,7 @@ def _unused_plugin_ms() -> float:
         pairs = [(run_s("-p", _KIT), run_s()) for _ in range(_UNUSED_PAIRS)]
     # Lower quartiles: what disturbs a run adds many times the difference.
     loaded_s, absent_s = (quantiles(runs)[0] for runs in zip(*pairs, strict=True))
-    return 1000 * (loaded_s - absent_s)
+    return 1000 * float(loaded_s - absent_s)
 
 
 def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
