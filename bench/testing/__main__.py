@@ -8,7 +8,7 @@ import sys
 import tempfile
 from collections import defaultdict
 from pathlib import Path
-from statistics import median, quantiles
+from statistics import median
 
 from harness import apache
 
@@ -80,8 +80,8 @@ def _unused_plugin_ms() -> float:
             )
 
         pairs = [(run_s("-p", _KIT), run_s()) for _ in range(_UNUSED_PAIRS)]
-    # Lower quartiles: what disturbs a run adds many times the difference.
-    loaded_s, absent_s = (quantiles(runs)[0] for runs in zip(*pairs, strict=True))
+    # The fastest of each: what disturbs a run adds many times the difference.
+    loaded_s, absent_s = map(min, zip(*pairs, strict=True))
     return 1000 * float(loaded_s - absent_s)
 
 
