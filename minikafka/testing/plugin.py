@@ -26,7 +26,7 @@ _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
 _TEST_WITH_FIXTURE = (
     rb"def test\w*\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
 )
-_FILES_READ = pytest.StashKey[int]()
+_FILES_READ: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
 _FILES_READ_MAX = 16
 """A run without brokers pays for reading them, and a larger suite needs no head start."""
 
@@ -64,6 +64,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collectstart(collector: pytest.Collector) -> None:
     """Have the broker's code loaded, in its own process, while a test file imports its clients."""
     config = collector.config
+    if not hasattr(config, "stash"):
+        return
     count = config.stash.get(_FILES_READ, 0)
     if isinstance(collector, pytest.Module) and count < _FILES_READ_MAX:
         config.stash[_FILES_READ] = count + 1
