@@ -27,7 +27,6 @@ from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.log.segments import LogSegments
 from minikafka.log.unflushed_files import UnflushedFiles
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import BatchHeader
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import Disk
 from minikafka.settings.topic import TopicSettings
@@ -39,9 +38,9 @@ class PartitionLog:
     `log_start_offset` is the first offset that a reader may ask for, `log_end_offset` the next to
     be given out; below `recovery_point` all is known to be durable.
 
-    `append`, `read` and `try_read` are those of its appender and its reader: attributes, not
-    methods, for a second call would be felt in every produce and fetch. `reader` answers more that
-    changes nothing.
+    `append`, `append_together`, `read` and `try_read` are those of its appender and its reader:
+    attributes, not methods, for a second call would be felt in every produce and fetch. `reader`
+    answers more that changes nothing.
 
     `on_flush_due`, if set, is called when somebody should `flush` soon: a segment was sealed, or a
     new log gets its first batch. `may_have_gaps`: recovery knows that offsets may be missing,
@@ -55,6 +54,7 @@ class PartitionLog:
         "_snapshots",
         "_unflushed",
         "append",
+        "append_together",
         "directory",
         "leader_epochs",
         "log_end_offset",
@@ -97,6 +97,7 @@ class PartitionLog:
             self, segments, self.leader_epochs, self.producers, self._snapshots, self._unflushed
         )
         self.append = self._appender.append
+        self.append_together = self._appender.append_together
         self.reader = LogReader(self, segments, self.leader_epochs, self._snapshots)
         self.read = self.reader.read
         self.try_read = self.reader.try_read
@@ -172,16 +173,6 @@ class PartitionLog:
         was_dirty = epochs.dirty
         epochs.assign(epoch, self.log_end_offset)
         epochs.dirty = was_dirty
-
-    def append_together(
-        self,
-        batches: Sequence[memoryview],
-        headers: Sequence[BatchHeader],
-        leader_epoch: int,
-        wall_ms: int,
-    ) -> list[int] | None:
-        """Append several batches with one write: `LogAppender.append_together`."""
-        return self._appender.append_together(batches, headers, leader_epoch, wall_ms)
 
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True

@@ -1,6 +1,6 @@
 """Appends batches to partitions, after the checks that Kafka makes, in Kafka's order.
 
-`RecordAppender.append` takes every batch that a client produces, whichever handler received it.
+`RecordAppender.append` takes a batch that a client produces, `append_all` those of a burst.
 `append_own_batch` takes those that a broker makes: of coordinators, and transaction markers.
 """
 

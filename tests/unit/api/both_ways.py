@@ -7,16 +7,16 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from harness.peer import framed
+
 from minikafka.api.dispatch import Dispatcher
 from minikafka.network.pipe_sender import NEVER
 from minikafka.protocol.apis import (
     ApiKey,
-    request_header_version,
     response_class,
     response_header_version,
 )
-from minikafka.protocol.codec import decode, encode
-from minikafka.protocol.headers import RequestHeader
+from minikafka.protocol.codec import decode
 from minikafka.protocol.types import Message
 from minikafka.runtime.disk import FileRegion
 
@@ -25,15 +25,8 @@ NOW_MS = int(time.time() * 1000)
 
 def frame_of(request: Message, version: int, client_id: str, correlation_id: int = 0) -> memoryview:
     """The request as a dispatcher gets it."""
-    key = type(request).api_key
-    header = RequestHeader(
-        request_api_key=key,
-        request_api_version=version,
-        correlation_id=correlation_id,
-        client_id=client_id,
-    )
-    frame = encode(header, request_header_version(key, version)) + encode(request, version)
-    return memoryview(bytearray(frame))
+    frame = framed(request, version, correlation_id=correlation_id, client_id=client_id)
+    return memoryview(bytearray(frame[4:]))
 
 
 class Wire:

@@ -18,7 +18,7 @@ from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicR
 from minikafka.records.builder import build_batch
 from minikafka.runtime.local_file import LocalFile
 
-VERSIONS = range(5, 14)
+VERSIONS = range(3, 14)
 ORDERS = uuid.uuid5(uuid.NAMESPACE_DNS, "orders")
 
 
@@ -61,7 +61,7 @@ async def test_what_is_appended(both: BothWays, version: int, acks: int) -> None
         answer = answer_of(both.ask(request(version, acks=acks), version))
         assert (answer.error_code, answer.base_offset) == (0, offset)
     assert log_end(both) == 3
-    assert both.single.decoded_count == 0
+    assert both.single.decoded_count == (0 if version >= 5 else 3)
 
 
 REFUSED: dict[str, tuple[dict[str, Any], ErrorCode]] = {
@@ -158,7 +158,7 @@ async def test_transactions(both: BothWays, version: int, transactional_id: str)
 
     assert [send(number) for number in (0, 1, 2, 1)] == [(0, 0), (0, 1), (0, 2), (0, 1)]
     is_short = len(transactional_id) < (127 if version >= 9 else 256)
-    assert both.single.decoded_count == (1 if is_short else 4)
+    assert both.single.decoded_count == (1 if is_short and version >= 5 else 4)
     assert send(9) == (int(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER), -1)
     assert send(3, transactional=False) == (int(ErrorCode.INVALID_TXN_STATE), -1)
 
@@ -229,7 +229,7 @@ async def test_what_waits_for_replicas(both: BothWays, version: int, end: str) -
     code = {"replicated": 0, "late": 7, "not the leader": 6, "below the minimum": 20}[end]
     answer = answer_of(answered_alike(wires))
     assert (answer.error_code, answer.base_offset) == (code, 0)
-    assert both.single.decoded_count == 0
+    assert both.single.decoded_count == (0 if version >= 5 else 1)
 
 
 @pytest.mark.parametrize("version", [7, 13])
