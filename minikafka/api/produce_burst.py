@@ -30,13 +30,12 @@ _Requests = tuple[ProduceTemplate, list[memoryview], list[int]]
 def serve_burst(services: BrokerServices, frames: Iterable[memoryview]) -> list[Answer]:
     """Serve `frames` up to the first that needs the dispatcher; returns their answers."""
     order, by_partition = _parse(services.request_templates, frames)
-    append_all = services.appender.append_all
     answers = {}
-    for template, batches, correlation_ids in by_partition.values():
-        results = append_all(template.requested, batches, template.request.acks, template.version)
-        answers[template] = map(template.answer, correlation_ids, results)
-    if len(answers) == 1:
-        return list(*answers.values())
+    for partition, (template, batches, correlation_ids) in by_partition.items():
+        answered = template.serve_all(partition, correlation_ids, batches)
+        if len(answered) == len(order):
+            return answered
+        answers[template] = iter(answered)
     return [next(answers[template]) for template in order]
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from copy import copy
 from functools import partial
+from itertools import pairwise
 from struct import Struct
 from struct import error as StructError
 
@@ -26,7 +27,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.produce import ProduceRequest
 from minikafka.protocol.primitives import uvarint
 from minikafka.records.batch import ATTRIBUTES_AT, HEADER_BYTES, TRANSACTIONAL_BIT, read_header
-from minikafka.replication.appended import Appended
+from minikafka.replication.appended import Appended, make_appended
 from minikafka.replication.delayed_produce import Errors
 from minikafka.replication.partition import Partition
 from minikafka.replication.requested_partition import RequestedPartition
@@ -100,7 +101,42 @@ class ProduceTemplate:
         is_open = producers.is_in_transaction(header.producer_id, header.producer_epoch)
         return is_open and self.request.transactional_id is not None
 
-    def answer(self, correlation_id: int, result: Appended | KafkaError) -> Answer:
+    def serve(
+        self, correlation_id: int, records: memoryview, client_id: str | None = None
+    ) -> Answer:
+        """Append the records of one request, and answer it."""
+        try:
+            appended = self._services.appender.append(
+                self.requested, records, self.request.acks, self.version, client_id
+            )
+        except KafkaError as error:
+            return self._answer(correlation_id, error)
+        return self._answer(correlation_id, appended)
+
+    def serve_all(
+        self, partition: Partition, correlation_ids: list[int], batches: list[memoryview]
+    ) -> list[Answer]:
+        """The same for several requests, with one write if none is exceptional."""
+        if len(batches) == 1:
+            return [self.serve(correlation_ids[0], batches[0])]
+        acks, appender = self.request.acks, self._services.appender
+        try:
+            offsets = appender.append_together(partition, batches, acks, self.version)
+        except KafkaError as error:
+            return [self._answer(each, error) for each in correlation_ids]
+        if offsets is None:
+            return list(map(self.serve, correlation_ids, batches))
+        start = partition.log.log_start_offset
+        if not partition.is_acknowledged(offsets[-1], acks):
+            results = [make_appended((base, -1, start, end)) for base, end in pairwise(offsets)]
+            return list(map(self._answer, correlation_ids, results))
+        pack, size, head, tail = self._pack, self._size, self._head, self._tail
+        return [
+            pack(size, each, head, offsets[at], -1, start, tail)
+            for at, each in enumerate(correlation_ids)
+        ]
+
+    def _answer(self, correlation_id: int, result: Appended | KafkaError) -> Answer:
         """The response to an append, or what will give it."""
         if type(result) is not Appended:
             return partial(self._send_error, correlation_id, copy(self.requested), result, {})
@@ -202,11 +238,6 @@ def serve(context: RequestContext, frame: memoryview, start: int) -> bool:
     template, at = find_template(services.request_templates, version, frame, start)
     if template is None or (records := template.records(frame, at)) is None:
         return False
-    try:
-        result: Appended | KafkaError = services.appender.append(
-            template.requested, records, template.request.acks, version, context.client_id
-        )
-    except KafkaError as error:
-        result = error
-    complete_exchange(context.exchange, template.answer(context.correlation_id, result))
+    answer = template.serve(context.correlation_id, records, context.client_id)
+    complete_exchange(context.exchange, answer)
     return True

@@ -4,6 +4,8 @@ Segment, indexes, leader epochs and producer state follow each batch in the same
 """
 
 from collections.abc import Sequence
+from itertools import accumulate
+from operator import attrgetter
 
 from minikafka.log.batches import with_time
 from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_disk_full
@@ -25,6 +27,9 @@ from minikafka.records.batch import (
 )
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.buffers import Buffer
+
+_record_count = attrgetter("record_count")
+_max_timestamp = attrgetter("max_timestamp")
 
 
 class LogAppender:
@@ -93,25 +98,21 @@ class LogAppender:
     ) -> list[int] | None:
         """`append` for several batches, with one write; returns their base offsets and the log end.
 
-        None, with nothing written, if one might begin a segment or a leader epoch.
+        None, with nothing changed, if one might begin a segment or a leader epoch.
         """
         log, segments = self._log, self._segments
         segment = segments.active
-        offset, newest = log.log_end_offset, headers[0]
-        offsets = [offset]
-        for batch, header in zip(batches, headers, strict=True):
-            assign_offsets(batch, offset, leader_epoch)
-            offset += header.last_offset_delta + 1
-            offsets.append(offset)
-            if header.max_timestamp > newest.max_timestamp:
-                newest = header
+        offsets = list(accumulate(map(_record_count, headers), initial=log.log_end_offset))
+        newest, size = max(headers, key=_max_timestamp), sum(map(len, batches))
         if not (
             segment.size
             and leader_epoch == segments.last_batch_epoch
-            and segments.has_room(newest, offset - 1, sum(map(len, batches)), wall_ms)
+            and segments.has_room(newest, offsets[-1] - 1, size, wall_ms)
             and len(segment.index) + len(batches) <= segment.index_entries_max
         ):
             return None
+        for batch, base_offset in zip(batches, offsets, strict=False):
+            assign_offsets(batch, base_offset, leader_epoch)
         segment.file.append(batches)
         interval = segments.index_interval_bytes
         for batch, header, base_offset in zip(batches, headers, offsets, strict=False):
@@ -120,7 +121,7 @@ class LogAppender:
             if header.producer_id >= 0:
                 self._update_producers(header, base_offset, batch)
         segments.last_append = (offsets[-2], segment.size - len(batches[-1]))
-        log.log_end_offset = offset
+        log.log_end_offset = offsets[-1]
         return offsets
 
     def append_replicated(

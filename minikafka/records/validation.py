@@ -76,7 +76,7 @@ _LEAST_BATCH_LENGTH = 14
 _UNKNOWN = -(1 << 64)
 """A lower bound that says nothing."""
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
-_FIRST_VERSION_WITH_ZSTD = 7
+FIRST_VERSION_WITH_ZSTD = 7
 _ZSTD = int(Codec.ZSTD)  # Looking a member of an enum up is slow, and every batch needs this one.
 _unpack_length_magic_attributes = Struct(">8xi4xb4xh").unpack_from
 
@@ -98,7 +98,7 @@ def require_one_batch(records: memoryview | None, api_version: int) -> memoryvie
     if records is None or size is None or records[MAGIC_AT] != MAGIC:
         raise InvalidRecordsError(ErrorCode.INVALID_RECORD, before_log=True)
     codec = records[ATTRIBUTES_AT + 1] & CODEC_MASK
-    if codec == Codec.ZSTD and api_version < _FIRST_VERSION_WITH_ZSTD:
+    if codec == Codec.ZSTD and api_version < FIRST_VERSION_WITH_ZSTD:
         raise InvalidRecordsError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, before_log=True)
     if size < len(records) and _whole_batch(records, size, explain=False) is not None:
         raise InvalidRecordsError(ErrorCode.INVALID_RECORD, before_log=True)

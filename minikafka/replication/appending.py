@@ -1,22 +1,22 @@
 """Appends batches to partitions, after the checks that Kafka makes, in Kafka's order.
 
-`RecordAppender.append` takes a batch that a client produces, `append_all` those of a burst.
+`RecordAppender.append` takes a batch that a client produces, `append_together` those of a burst.
 `append_own_batch` takes those that a broker makes: of coordinators, and transaction markers.
 """
 
 from __future__ import annotations
 
-from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import LOG_APPEND_TIME, TRANSACTIONAL_BIT, BatchHeader
+from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
+from minikafka.records.screening import screen
 from minikafka.records.validation import require_one_batch, validate
-from minikafka.replication.appended import Appended, make_appended
+from minikafka.replication.appended import Appended
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from minikafka.log.producers.verification_state import VerificationState
     from minikafka.metadata.image import MetadataImage
@@ -88,68 +88,34 @@ class RecordAppender:
         batch, header = validate(batch, partition.rules, wall_ms, partition.name)
         return self._append(partition, batch, header, acks, wall_ms, verified)
 
-    def append_all(
-        self,
-        requested: RequestedPartition,
-        records: Sequence[memoryview],
-        acks: int,
-        api_version: int,
-    ) -> Sequence[Appended | KafkaError]:
-        """What `append` would return or raise for each of `records` in turn.
+    def append_together(
+        self, partition: Partition, batches: Sequence[memoryview], acks: int, api_version: int
+    ) -> list[int] | None:
+        """Append a client's batches with one write; returns their base offsets and the log end.
 
-        If all are valid and in sequence they share one write, and its failure.
+        None, with nothing changed, if `append` might refuse or alter one, or find it a duplicate.
+        Raises KafkaError 56.
         """
-        partition = requested.partition
         if (
-            len(records) < 2
-            or partition is None
-            or not partition.is_leader
-            or partition.topic in INTERNAL_TOPICS
+            not partition.is_leader
             or acks not in _VALID_ACKS
+            or partition.topic in INTERNAL_TOPICS
+            or (acks == _ACKS_ALL and len(partition.isr) < partition.effective_min_isr)
         ):
-            return [_result(self.append, requested, each, acks, api_version) for each in records]
-        rules, name, wall_ms = partition.rules, partition.name, self._wall_clock.now_ms()
-        valid, refused = [], []
-        for index, each in enumerate(records):
-            try:
-                valid.append(validate(require_one_batch(each, api_version), rules, wall_ms, name))
-            except KafkaError as error:
-                refused.append((index, error))
-        results = self._append_together(partition, valid, acks, wall_ms) or [
-            _result(self._append, partition, *each, acks, wall_ms) for each in valid
-        ]
-        for index, refusal in refused:
-            results.insert(index, refusal)
-        return results
-
-    def _append_together(
-        self,
-        partition: Partition,
-        valid: list[tuple[memoryview, BatchHeader]],
-        acks: int,
-        wall_ms: int,
-    ) -> list[Appended | KafkaError]:
-        """Nothing, with nothing written, if the batches must be judged one by one."""
-        if not valid or (acks == _ACKS_ALL and len(partition.isr) < partition.effective_min_isr):
-            return []
-        log = partition.log
-        batches, headers = zip(*valid, strict=True)
-        if not log.producers.are_next(headers):
-            return []
+            return None
+        log, wall_ms = partition.log, self._wall_clock.now_ms()
+        headers = screen(batches, partition.rules, api_version, wall_ms)
+        if not (headers and log.producers.are_next(headers)):
+            return None
         try:
             offsets = log.append_together(batches, headers, partition.leader_epoch, wall_ms)
         except OSError as error:
             self._replicas.storage_failed(partition, error)
-            return [KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)] * len(batches)
-        if offsets is None:
-            return []
-        partition.flush_if_due()
-        if not partition.counted:
-            partition.advance_high_watermark()
-        self._purgatory.appended(partition)
-        append_time = wall_ms if partition.rules.timestamp_type == LOG_APPEND_TIME else -1
-        start = log.log_start_offset
-        return [make_appended((base, append_time, start, end)) for base, end in pairwise(offsets)]
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        if offsets:
+            partition.log_has_grown()
+            self._purgatory.appended(partition)
+        return offsets
 
     def append_own_batch(
         self, partition: Partition, batch: memoryview, header: BatchHeader, wall_ms: int
@@ -172,8 +138,6 @@ class RecordAppender:
         is_clients: bool = True,
     ) -> Appended:
         """Append a checked batch, and wake who waits for it. Raises KafkaError 19, 45-48, 56."""
-        if partition.retired:  # by the failure of the batch before
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         if header.attributes & TRANSACTIONAL_BIT and is_clients:
             partition.log.producers.check_transaction(header, verified)
         try:
@@ -196,10 +160,3 @@ class RecordAppender:
         if topic is None or requested.index not in topic.partitions:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return topic.name
-
-
-def _result(append: Callable[..., Appended], *arguments: object) -> Appended | KafkaError:
-    try:
-        return append(*arguments)
-    except KafkaError as error:
-        return error

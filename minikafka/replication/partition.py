@@ -125,14 +125,13 @@ class Partition:
         """Take new topic settings; the next append is checked by them."""
         self.log.settings = settings
         self.rules = produce_rules(settings)
-        self.effective_min_isr = max(1, min(settings.min_insync_replicas, len(self.replicas) or 1))
+        self.effective_min_isr = min(settings.min_insync_replicas, len(self.replicas)) or 1
         is_listed = partial(lists_replica, partition=self.index, broker_id=self.node_id)
         self.throttled_as_leader = is_listed(settings.leader_replication_throttled_replicas)
         self.throttled_as_follower = is_listed(settings.follower_replication_throttled_replicas)
         self.flush_messages = settings.flush_messages
         self.flushes = self.flush_messages != NEVER_FLUSH
-        if self.flushes:
-            self.flush_if_due()
+        self.flush_if_due()
 
     # -- the role -----------------------------------------------------------------------------
 
@@ -149,9 +148,7 @@ class Partition:
         self.leader_epoch = image.leader_epoch
         self.is_leader = image.leader == self.node_id
         self.replicas = tuple(image.replicas)
-        self.effective_min_isr = max(
-            1, min(self.log.settings.min_insync_replicas, len(self.replicas))
-        )
+        self.effective_min_isr = min(self.log.settings.min_insync_replicas, len(self.replicas)) or 1
         self._take_isr(frozenset(image.isr), image.partition_epoch)
         if self.is_leader:
             if is_new_epoch or not was_leader:
@@ -284,12 +281,16 @@ class Partition:
                     duplicate.base_offset, duplicate.timestamp, log.log_start_offset, end
                 )
         base_offset = log.append(batch, header, self.leader_epoch, wall_ms)
+        self.log_has_grown()
+        append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
+        return make_appended((base_offset, append_time, log.log_start_offset, log.log_end_offset))
+
+    def log_has_grown(self) -> None:
+        """Follow an append as the leader."""
         if self.flushes:
             self.flush_if_due()
         if not self.counted:  # Followers have less than this log: what they fetch moves it.
             self.advance_high_watermark()
-        append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
-        return make_appended((base_offset, append_time, log.log_start_offset, log.log_end_offset))
 
     def flush_if_due(self) -> None:
         """Ask for an fsync if `flush.messages` records are without one."""

@@ -1,17 +1,20 @@
 """Produces served together get the answers, and leave the files, of one after the other."""
 
+import asyncio
 from errno import ENOSPC
 from pathlib import Path
 from random import Random
 
 import pytest
 from unit.api.both_ways import NOW_MS, Wire, frame_of
+from unit.api.test_fetch_both_ways import request as fetch_request
 from unit.api.test_produce_both_ways import ORDERS, Coordinator, answer_of, request
 
 from minikafka.api.produce_burst import serve_burst
 from minikafka.metadata.replay import replay_record
 from minikafka.network.exchange import complete_exchange
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+from minikafka.records.batch import assign_offsets
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.local_file import LocalFile
@@ -123,7 +126,8 @@ async def test_answers_and_files_are_those_of_single_requests(both, config, writ
         both.do(lambda cluster: cluster.services.purgatory.expire_all())
         assert [(w.data, w.closed) for w in together] == [(w.data, w.closed) for w in alone]
     assert files_of(both.single.cluster) == files_of(both.general.cluster)
-    assert sum(count > 1 for count in writes) > 10
+    is_rewriting = config[1] in ("LogAppendTime", "lz4")
+    assert is_rewriting or sum(count > 1 for count in writes) > 10
 
 
 async def test_the_checkpoint_learns_a_leader_epoch_that_a_burst_begins(both):
@@ -134,6 +138,29 @@ async def test_the_checkpoint_learns_a_leader_epoch_that_a_burst_begins(both):
     send_together(both.single, requests)
     checkpoint = cluster.replicas.directory / "orders-1/leader-epoch-checkpoint"
     assert checkpoint.read_text().splitlines()[2:] == ["0 0", "1 3"]
+
+
+async def test_a_former_leader_refuses_a_burst(both):
+    cluster, requests = both.single.cluster, [(request(12), 12, "x")] * 3
+    send_together(both.single, requests)
+    partition = cluster.replicas.partition("orders", 1)
+    cluster.replay(PartitionChangeRecord(topic_id=ORDERS, partition_id=1, leader=2, isr=[1, 2]))
+    fetched = bytearray(build_batch([(NOW_MS, None, b"of the new leader", ())]))
+    assign_offsets(fetched, 3, partition.leader_epoch)
+    partition.log.append_replicated(fetched, NOW_MS)
+    wires = send_together(both.single, requests)
+    assert partition.log.log_end_offset == 4
+    assert [answer_of(wire.response).error_code for wire in wires] == [6] * 3
+
+
+async def test_a_burst_wakes_a_waiting_fetch(both):
+    requests = [(request(12), 12, "x")] * 3
+    send_together(both.single, requests)
+    waiting = both.single.send(fetch_request(12, fetch_offset=3, max_wait_ms=60_000), 12, "x", Wire)
+    assert waiting.data is None
+    send_together(both.single, requests)
+    await asyncio.sleep(0)
+    assert waiting.response.responses[0].partitions[0].high_watermark == 6
 
 
 async def test_a_failed_write_refuses_all_and_uses_no_offset_or_sequence(both, writes, monkeypatch):

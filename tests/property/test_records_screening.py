@@ -1,0 +1,67 @@
+"""Screening passes only batches that validation accepts unchanged, and it passes the usual ones."""
+
+from random import Random
+
+import pytest
+
+from minikafka.records.batch import HEADER_BYTES, encode_batch, read_header, rewrite_crc
+from minikafka.records.builder import build_batch
+from minikafka.records.compression import Codec
+from minikafka.records.rules import ProduceRules
+from minikafka.records.screening import screen
+from minikafka.records.validation import require_one_batch, validate
+
+NOW_MS = 1_800_000_000_000
+UNUSUAL_RULES = [
+    {"max_message_bytes": 150},
+    {"segment_bytes": 150},
+    {"compression_type": "lz4"},
+    {"compression_type": "uncompressed"},
+    {"timestamp_type": "LogAppendTime"},
+    {"before_max_ms": 100},
+    {"after_max_ms": 100},
+    {"compacted": True},
+]
+
+
+def random_batch(draw):
+    """Valid, or with one byte changed, mostly in the header and under a fitting CRC."""
+    start_ms = draw.choice([NOW_MS, NOW_MS, NOW_MS - 99, NOW_MS + 99, 0, -2])
+    spread_ms, key = draw.choice([0, 0, 2, 200]), draw.choice([None, b"k"])
+    records = [
+        (start_ms + draw.randint(-spread_ms, spread_ms), key, b"value", ())
+        for _ in range(draw.choice([1, 3, 20]))
+    ]
+    producer = draw.choice([{}, {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0}])
+    codec = draw.choice([Codec.NONE, Codec.NONE, Codec.LZ4, Codec.ZSTD])
+    batch = bytearray(build_batch(records, codec=codec, **producer))
+    if draw.random() < 0.7:
+        batch[draw.randrange(draw.choice([HEADER_BYTES, len(batch)]))] ^= 1 << draw.randrange(8)
+    if draw.random() < 0.9:
+        rewrite_crc(batch)
+    return bytes(batch)
+
+
+@pytest.mark.parametrize("settings", [{}, *UNUSUAL_RULES], ids=str)
+def test_what_passes_is_valid_as_it_is(settings):
+    draw, rules, passed = Random(str(settings)), ProduceRules(**settings), 0
+    for _ in range(3000):
+        batch, version = random_batch(draw), draw.choice([6, 7])
+        if headers := screen([memoryview(batch)], rules, version, NOW_MS):
+            one = require_one_batch(memoryview(bytearray(batch)), version)
+            assert validate(one, rules, NOW_MS) == (batch, *headers)
+            passed += 1
+    assert passed > 100 or "timestamp_type" in settings
+
+
+def test_a_batch_without_records_does_not_pass():
+    batch = build_batch([(NOW_MS, None, b"v", ())], codec=Codec.LZ4)
+    header = read_header(batch)._replace(record_count=0, last_offset_delta=-1)
+    assert screen([memoryview(encode_batch(header, b""))], ProduceRules(), 7, NOW_MS) is None
+
+
+@pytest.mark.parametrize("codec", Codec)
+def test_usual_batches_pass_unless_a_damaged_one_is_among_them(codec):
+    good = memoryview(build_batch([(NOW_MS + n, None, b"v", ()) for n in range(20)], codec=codec))
+    assert screen([good, good], ProduceRules(), 7, NOW_MS) == [read_header(good)] * 2
+    assert screen([good, good[:-1], good], ProduceRules(), 7, NOW_MS) is None
