@@ -17,14 +17,14 @@ _COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller_commands")
 # (ADR 16).
 SERVED: dict[ApiKey, str] = {
     **{key: module for key, module in _COMMANDS.items() if key in ADVERTISED_BROKER},
-    ApiKey.PRODUCE: "minikafka.api.produce",
-    ApiKey.FETCH: "minikafka.api.fetch",
+    ApiKey.PRODUCE: "minikafka.api.produce.handler",
+    ApiKey.FETCH: "minikafka.api.fetch.handler",
     ApiKey.LIST_OFFSETS: "minikafka.api.offsets",
-    ApiKey.METADATA: "minikafka.api.metadata",
+    ApiKey.METADATA: "minikafka.api.discovery.metadata",
     ApiKey.SASL_HANDSHAKE: "minikafka.api.sasl",
     ApiKey.OFFSET_COMMIT: "minikafka.api.groups.offset_commit",
     ApiKey.OFFSET_FETCH: "minikafka.api.groups.offset_fetch",
-    ApiKey.FIND_COORDINATOR: "minikafka.api.find_coordinator",
+    ApiKey.FIND_COORDINATOR: "minikafka.api.discovery.find_coordinator",
     ApiKey.JOIN_GROUP: "minikafka.api.groups.membership",
     ApiKey.HEARTBEAT: "minikafka.api.groups.membership",
     ApiKey.LEAVE_GROUP: "minikafka.api.groups.membership",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.api.dispatch import Dispatcher
 from minikafka.api.listeners import Listeners
-from minikafka.api.produce_burst import serve_burst
+from minikafka.api.produce.burst import serve_burst
 from minikafka.api.services import BrokerServices
 from minikafka.broker.assignments_manager import AssignmentsManager
 from minikafka.broker.dynamic_listeners import DynamicListeners

@@ -8,8 +8,8 @@ from __future__ import annotations
 from minikafka.api.admin.endpoint_type import EndpointType, require_endpoint_type
 from minikafka.api.authorized_operations import cluster_operations
 from minikafka.api.context import RequestContext
+from minikafka.api.discovery.listener_view import ListenerView, alive_controller_id
 from minikafka.api.handlers import handles
-from minikafka.api.listener_view import ListenerView, alive_controller_id
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterBroker,

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from minikafka.api.context import RequestContext
+from minikafka.api.discovery.listener_view import ListenerView
 from minikafka.api.handlers import handles
-from minikafka.api.listener_view import ListenerView
 from minikafka.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,

@@ -10,7 +10,7 @@ from unit.api.both_ways import NOW_MS, Wire, frame_of
 from unit.api.test_fetch_both_ways import request as fetch_request
 from unit.api.test_produce_both_ways import ORDERS, Coordinator, answer_of, request
 
-from minikafka.api.produce_burst import serve_burst
+from minikafka.api.produce.burst import serve_burst
 from minikafka.metadata.replay import replay_record
 from minikafka.network.exchange import complete_exchange
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord

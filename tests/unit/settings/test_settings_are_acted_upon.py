@@ -42,7 +42,7 @@ RECONFIGURED = {
 
 #: where a change means nothing, or is looked up
 STARTED_WITH = {
-    ("api/endpoints.py", "listeners"),  # the ports of the controllers
+    ("api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
     ("broker/broker.py", "listeners"),  # looked at once, before the start
     ("quorum/batches.py", "producer_id_expiration_ms"),  # the metadata log has no producers
 }

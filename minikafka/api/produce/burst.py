@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from struct import error as StructError
 from typing import TYPE_CHECKING
 
-from minikafka.api.produce_single import FIRST_FLEXIBLE, ProduceTemplate, find_template
+from minikafka.api.produce.single_partition import FIRST_FLEXIBLE, ProduceTemplate, find_template
 from minikafka.api.request_header import CLIENT_ID_AT, read_client_id, unpack_fixed
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.apis import ApiKey

@@ -1,6 +1,6 @@
 """Parses and packs a Produce of one batch without the codec, a third of a small one's cost (ADR 5).
 
-Left to `produce`: acks=0, versions before 5, and a transaction's first batch in a partition.
+Left to `handler`: acks=0, versions before 5, and a transaction's first batch in a partition.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from struct import Struct
 from struct import error as StructError
 
 from minikafka.api.context import RequestContext
-from minikafka.api.produce import delay_produce, produce_response
+from minikafka.api.produce.handler import delay_produce, produce_response
 from minikafka.api.request_templates import (
     MARK,
     MARK_BYTES,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from minikafka.api.context import RequestContext
-from minikafka.api.listener_view import NO_LEADER, ListenerView
+from minikafka.api.discovery.listener_view import NO_LEADER, ListenerView
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.encoding import compile_element_encoder

@@ -6,7 +6,7 @@ from functools import lru_cache
 from struct import Struct
 
 from minikafka.api.context import RequestContext
-from minikafka.api.fetch import fetch_params, fetch_response, start_fetch
+from minikafka.api.fetch.handler import fetch_params, fetch_response, start_fetch
 from minikafka.api.request_templates import MARK, MARK_BYTES, MAX_TEMPLATE_BYTES, layout_of
 from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import KafkaError

@@ -11,7 +11,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Any
 
 from minikafka.api.context import RequestContext
-from minikafka.api.endpoints import endpoint_for
+from minikafka.api.discovery.endpoints import endpoint_for
 from minikafka.api.handlers import handles, per_item
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

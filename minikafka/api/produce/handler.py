@@ -16,8 +16,8 @@ from collections.abc import Callable
 from typing import cast
 
 from minikafka.api.context import RequestContext
+from minikafka.api.discovery.leader_hints import add_leader_hints
 from minikafka.api.handlers import Result, handles
-from minikafka.api.leader_hints import add_leader_hints
 from minikafka.network.exchange import Exchange
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -60,7 +60,7 @@ def refuse_produce(
     return produce_response(context, [(requested, error) for requested in _batches(request)], {})
 
 
-@handles(ApiKey.PRODUCE, refusal=refuse_produce, shortcuts=("produce_single",))
+@handles(ApiKey.PRODUCE, refusal=refuse_produce, shortcuts=("produce.single_partition",))
 def produce(context: RequestContext, request: ProduceRequest) -> Result:
     """Append every partition's batch; answer now, or when that is replicated and flushed."""
     batches = _batches(request)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from minikafka.api.context import RequestContext
-from minikafka.api.endpoints import endpoint_for
+from minikafka.api.discovery.endpoints import endpoint_for
 from minikafka.protocol.errors import ErrorCode
 from minikafka.replication.requested_partition import RequestedPartition
 

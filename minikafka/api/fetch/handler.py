@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from minikafka.api.context import RequestContext
+from minikafka.api.discovery.leader_hints import add_leader_hints
 from minikafka.api.handlers import handles
-from minikafka.api.leader_hints import add_leader_hints
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import (
@@ -57,7 +57,11 @@ def refuse_fetch(
     return response
 
 
-@handles(ApiKey.FETCH, refusal=refuse_fetch, shortcuts=("fetch_single", "fetch_implicit"))
+@handles(
+    ApiKey.FETCH,
+    refusal=refuse_fetch,
+    shortcuts=("fetch.single_partition", "fetch.implicit_session"),
+)
 def fetch(context: RequestContext, request: FetchRequest) -> None:
     """Answer at once, or when there is enough."""
     start_fetch(context, request, fetch_params(context, request))

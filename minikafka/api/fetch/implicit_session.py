@@ -2,7 +2,7 @@
 
 librdkafka, aiokafka and sarama use no sessions (KIP-227). Their connection remembers the bytes of
 each partition in the last request and response. Only those that differ are decoded, and only
-partitions that have changed are read and encoded. The response is that of `fetch` (ADR 5).
+partitions that have changed are read and encoded. The response is that of `handler` (ADR 5).
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from functools import partial
 from typing import Any
 
 from minikafka.api.context import RequestContext
-from minikafka.api.fetch import fetch_params, fetch_response, partition_data, refuse_fetch
-from minikafka.api.fetch_layout import FetchLayout
+from minikafka.api.fetch.handler import fetch_params, fetch_response, partition_data, refuse_fetch
+from minikafka.api.fetch.layout import FetchLayout
 from minikafka.protocol.encoding import compile_element_encoder
 from minikafka.protocol.errors import KafkaError, ProtocolError
 from minikafka.protocol.messages.fetch import (

@@ -1,0 +1,1 @@
+"""How clients find brokers, leaders and coordinators."""

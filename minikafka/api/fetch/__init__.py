@@ -1,0 +1,1 @@
+"""Fetch: its handler, and the shorter ways of requests that repeat their bytes (ADR 5)."""
