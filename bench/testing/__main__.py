@@ -1,4 +1,4 @@
-"""`python -m bench.testing`: each figure from fresh pytest processes, in about a minute."""
+"""`python -m bench.testing`: each figure from fresh pytest processes, in about two minutes."""
 
 import argparse
 import json
@@ -6,11 +6,14 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
 from collections import defaultdict
 from pathlib import Path
 from statistics import median
 
 from harness import apache
+
+from bench.testing import unused_plugin
 
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
@@ -25,13 +28,6 @@ _GOALS_MS = {
 
 
 _UNUSED_GOAL_MS = 5
-_UNUSED_PAIRS = 25
-_TIMED_PYTEST = """
-import pytest, sys, time
-began_s = time.process_time()
-assert pytest.main(sys.argv[1:]) == 0
-print(time.process_time() - began_s)
-"""
 _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
 
 
@@ -68,21 +64,13 @@ def _measure(plugin: str) -> list[float]:
     ]
 
 
-def _unused_plugin_ms() -> float:
-    """The CPU time that loading the plugin adds to a run without brokers."""
-    with tempfile.TemporaryDirectory() as project:
-        Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
-
-        def run_s(*options: str) -> float:
-            command = [sys.executable, "-c", _TIMED_PYTEST, *options]
-            return float(
-                subprocess.check_output(command, cwd=project, env=_ENVIRONMENT).split()[-1]
-            )
-
-        pairs = [(run_s("-p", _KIT), run_s()) for _ in range(_UNUSED_PAIRS)]
-    # The fastest of each: what disturbs a run adds many times the difference.
-    loaded_s, absent_s = map(min, zip(*pairs, strict=True))
-    return 1000 * float(loaded_s - absent_s)
+def _floor_s() -> float:
+    """The start of an interpreter that imports the broker's dependencies and nothing of ours."""
+    program = f"""import gc, os, sys; gc.disable(); sys.path += {sys.path!r}
+import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
+    began_s = time.perf_counter()
+    subprocess.run([sys.executable, "-S", "-c", program], env=_ENVIRONMENT, check=True)
+    return time.perf_counter() - began_s
 
 
 def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
@@ -95,14 +83,17 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5, help="of the kit; Apache Kafka runs once")
     parser.add_argument("--alone", action="store_true", help="without Apache Kafka")
     options = parser.parse_args()
-    rounds = [_measure(_KIT) for _ in range(max(1, options.rounds))]
+    rounds = [[*_measure(_KIT), _floor_s()] for _ in range(max(1, options.rounds))]
     theirs = _measure(_APACHE) if not options.alone and apache.installed() else None
     print("| | minikafka | Apache Kafka | goal |\n|---|---|---|---|")
     for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
         _print_row(name, ours_ms, other, goal_ms)
-    _print_row("the plugin in a run that does not use it", _unused_plugin_ms(), "", _UNUSED_GOAL_MS)
+    _print_row("floor of a start", 1000 * median(each[-1] for each in rounds), "", None)
+    added_ms, disabled_ms = unused_plugin.measure(_ROOT)
+    _print_row("added to a run that uses no fixture", added_ms, "", _UNUSED_GOAL_MS)
+    _print_row("… with `-p no:minikafka`", disabled_ms, "", None)
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ _POOL = "minikafka-pool"
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
 _TEST_WITH_FIXTURE = (
-    rb"def test\w*\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
+    rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
 )
 _FILES_READ: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
 _FILES_READ_MAX = 16
@@ -70,9 +70,7 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
     if isinstance(collector, pytest.Module) and count < _FILES_READ_MAX:
         config.stash[_FILES_READ] = count + 1
         with suppress(OSError):  # the import or the fixture meets it again, and reports it
-            is_whole = not any("::" in argument for argument in config.args)
-            source = collector.path.read_bytes()
-            if is_whole and _asks_for_fixture(source, config) and _all_will_run(config):
+            if _asks_for_fixture(collector.path.read_bytes(), config) and _all_will_run(config):
                 _pool(config)
 
 
@@ -87,8 +85,11 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def _asks_for_fixture(source: bytes, config: pytest.Config) -> bool:
-    """Whether a test's parameter has the name of a fixture here, and of none of the project's."""
-    found = re.search(_TEST_WITH_FIXTURE, source) if b"kafka" in source else None
+    """Whether a chosen test has a parameter named like our fixtures, and unlike the project's."""
+    if b"kafka" not in source:
+        return False
+    chosen = re.findall(r"::(\w+)", " ".join(map(str, config.args)))
+    found = re.search(_TEST_WITH_FIXTURE % ("|".join(chosen).encode() or rb"test\w*"), source)
     if found is None or re.search(rb"(def |from .* import .*|name=.)\b%b\b" % found[1], source):
         return False
     others = config.pluginmanager.get_plugins() - {sys.modules[__name__]}

@@ -28,7 +28,11 @@ def check(python: str, wheel: Path, directory: Path) -> None:
         source = (directory / "test_async.py").read_text()
         return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
 
-    pip("install", str(wheel), "pytest")
+    pip("install", str(wheel))
+    for old in ("6.2.5", "7.0.1"):
+        pip("install", f"pytest=={old}")
+        pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
+    pip("install", "--upgrade", "pytest")
     pytest("-Werror", *PLAIN)
     imported_first = "import minikafka_client, pytest; raise SystemExit(pytest.main())"
     project.run(project.python, "-c", imported_first, "-Werror", "test_first.py")

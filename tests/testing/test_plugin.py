@@ -100,6 +100,14 @@ def test_the_broker_loads_during_the_import_of_the_first_file_that_asks_for_it(p
     assert "3 passed" in project.run(*project.pytest(*files))
 
 
+@pytest.mark.parametrize("chosen", ["test_it", "test_other"])
+def test_only_the_test_that_is_chosen_decides_on_the_head_start(project, chosen):
+    other = "def test_other(): assert not has_begun"
+    source = HEAD_START.format(fixture="kafka", own_fixture=other, is_ours=True)
+    file = project.write("test_it.py", source)
+    assert "1 passed" in project.run(*project.pytest(f"{file}::{chosen}"))
+
+
 def test_nothing_is_left_after_sigkill(project):
     with project.start(*project.pytest("-s", project.write("test_it.py", HANGING))) as run:
         try:
