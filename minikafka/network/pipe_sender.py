@@ -17,6 +17,7 @@ from contextlib import suppress
 from typing import Final
 
 from minikafka.network.limits import SendPath
+from minikafka.network.plain_socket import has_plain_socket
 from minikafka.network.region_sender import REFUSALS, RegionLostError
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
@@ -117,11 +118,6 @@ class PipeSender:
 def min_piped_bytes(path: SendPath, transport: BaseTransport) -> int:
     """Regions of how many bytes go through a pipe on this connection; NEVER without splice(2), for
     a transport that encrypts or has no socket, and where the setting says otherwise."""
-    if (
-        path not in ("auto", "pipe")
-        or not hasattr(os, "splice")
-        or transport.get_extra_info("socket") is None
-        or transport.get_extra_info("sslcontext") is not None
-    ):
+    if path not in ("auto", "pipe") or not hasattr(os, "splice") or not has_plain_socket(transport):
         return NEVER
     return 0 if path == "pipe" else _MIN_PIPED_BYTES

@@ -30,6 +30,7 @@ from contextlib import suppress
 from typing import Final, Protocol
 
 from minikafka.network.limits import SendPath
+from minikafka.network.plain_socket import has_plain_socket
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
 
@@ -265,8 +266,7 @@ def should_sendfile(
     return (
         (path == "sendfile" or (path == "auto" and size >= _SENDFILE_FROM_BYTES))
         and hasattr(os, "sendfile")
-        and transport.get_extra_info("socket") is not None
-        and transport.get_extra_info("sslcontext") is None
+        and has_plain_socket(transport)
         and all(p.file.fileno() is not None for p in parts if isinstance(p, FileRegion))
     )
 

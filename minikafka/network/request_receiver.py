@@ -20,6 +20,7 @@ from minikafka.network.memory_pool import (
     unpack_size,
 )
 from minikafka.network.mute_state import CLOSED, OUT_OF_MEMORY
+from minikafka.network.plain_socket import read_available
 from minikafka.network.request_channel import MAX_QUEUED_BYTES, RequestChannel, RequestHandlers
 from minikafka.protocol.errors import ProtocolError
 
@@ -123,12 +124,11 @@ class RequestReceiver:
             if not channel.offer(queue, frame):
                 queue.serve(self._server.serve, frame)
             return
-        position = self._serve_frames(data, nbytes)
-        if position < nbytes:
-            self._keep(data[position:nbytes])
+        if rest := self._serve_frames(data, nbytes):
+            self._keep(rest)
 
-    def _serve_frames(self, data: memoryview, end: int) -> int:
-        """Serve the whole frames in `data[:end]` as far as the order allows; where it stopped."""
+    def _serve_frames(self, data: memoryview, end: int) -> memoryview:
+        """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
         server, queue = self._server, self._queue
         limit = server.limits.request_max_bytes
         position = 0
@@ -146,23 +146,25 @@ class RequestReceiver:
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
             if may_be_burst and stop < end and is_produce(frame):
-                served_to = self._serve_burst(data, position, end)
+                served_to, end = self._serve_burst(data, position, end)
                 may_be_burst, position = served_to > position, served_to
             else:
                 position = stop
                 queue.serve(server.serve, frame)
         queue.sender.uncork()
-        return position
+        return data[position:end]
 
-    def _serve_burst(self, data: memoryview, start: int, end: int) -> int:
-        """Serve pipelined produces from `start` on together; returns the position behind them."""
+    def _serve_burst(self, data: memoryview, start: int, end: int) -> tuple[int, int]:
+        """Serve pipelined produces from `start` on together: (position behind them, new end)."""
         queue, limits = self._queue, self._server.limits
         limit, frames, stop = limits.request_max_bytes, [], start
         for _ in range(limits.produces_in_flight_max - len(queue)):
             if (at := stop + PREFIX_BYTES) >= end:
                 break
             (size,) = unpack_size(data, stop)
-            if size <= 0 or size > limit or (stop := at + size) > end:
+            if size <= 0 or size > limit:
+                break
+            if (stop := at + size) > end and stop > (end := self._read_on(data, end, stop)):
                 break
             frames.append(data[at:stop])
         try:
@@ -170,8 +172,20 @@ class RequestReceiver:
             queue.add_answers(answers)
         except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
             queue.fail(error)
+            return end, end
+        if stop > end:
+            end = self._read_on(data, end, stop)
+        return start + PREFIX_BYTES * len(answers) + sum(map(len, frames[: len(answers)])), end
+
+    def _read_on(self, data: memoryview, end: int, frame_end: int) -> int:
+        """Look for the rest of a frame that the read has cut; returns the new end.
+
+        Mostly it has arrived by now, and the frame needs no buffer and no writes of its own.
+        """
+        state = self._queue.mute_state
+        if data is not self._memory.scratch or frame_end > len(data) or state.reasons:
             return end
-        return start + PREFIX_BYTES * len(answers) + sum(map(len, frames[: len(answers)]))
+        return end + read_available(state.transport, data[end:])
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
         """Serve the frame that is whole in its own buffer, or keep it if it is not its turn."""
@@ -267,8 +281,7 @@ class RequestReceiver:
     def _serve_waiting_frames(self, waiting: memoryview) -> None:
         self._waiting = None
         self._queue.mute_state.frame_waits = False
-        position = self._serve_frames(waiting, len(waiting))
-        rest = waiting[position:]
+        rest = self._serve_frames(waiting, len(waiting))
         if not self._queue.mute_state.reasons & CLOSED and _starts_with_whole_frame(rest):
             self._waiting = rest
             self._queue.mute_state.frame_waits = True

@@ -1,9 +1,12 @@
 """Requests that arrive together are served together, and answered whole and in order."""
 
+import asyncio
 import select
 import socket
 from contextlib import ExitStack, asynccontextmanager
+from functools import partial
 from itertools import takewhile
+from random import Random
 
 import pytest
 from unit.network.rig import OTHER, PRODUCE, client, framed, on_both_loops, run, serving, until
@@ -38,11 +41,11 @@ class Echo:
             self.waiting.pop().answer((PRODUCE + b"wait",))
 
 
-def readable(peers):
+def readable(peers, timeout_ms=0):
     poll = select.poll()
     for peer in peers:
         poll.register(peer, select.POLLIN)
-    return len(poll.poll(0))
+    return len(poll.poll(timeout_ms))
 
 
 async def ask_all(peers, bodies, *, half_close=False):
@@ -136,3 +139,71 @@ def test_a_burst_that_fails_closes_its_connections_and_no_other(loop_name, caplo
 
     run(loop_name, main())
     assert caplog.text.count("RuntimeError: planted") == 2
+
+
+@on_both_loops
+@pytest.mark.parametrize(
+    ("rest", "bursts"),
+    [("before", [4]), ("during", [2, 2]), ("after", [2]), ("end", [2]), ("reset", [2])],
+)
+def test_a_request_that_a_read_cuts_joins_its_burst_but_is_not_waited_for(loop_name, rest, bursts):
+    bodies = [PRODUCE + b"request %d" % n for n in range(4)]
+    stream = b"".join(map(framed, bodies))
+    cut = len(stream) // 2 + 7
+
+    async def main():
+        echo = Echo()
+        async with serving(echo.serve) as (server, port), client(port) as peer:
+            await until(lambda: server.connections)
+            (connection,) = server.connections
+
+            def arrive(*moments):
+                if rest in moments:
+                    send = partial(peer.sock.sendall, stream[cut:])
+                    {"end": peer.sock.close, "reset": peer.reset}.get(rest, send)()
+                    ours = connection.mute_state.transport.get_extra_info("socket")
+                    assert readable([ours], timeout_ms=60_000)
+
+            def serve_burst(frames):
+                if not echo.bursts:
+                    arrive("during")
+                return echo.serve_burst(frames)
+
+            server.serve_burst = serve_burst
+            arrive("before", "end", "reset")
+            connection.get_buffer(-1)[:cut] = stream[:cut]
+            connection.buffer_updated(cut)
+            assert echo.bursts == bursts
+            arrive("after")
+            if rest in ("end", "reset"):
+                await until(lambda: not server.connections)
+            else:
+                assert [await peer.answer() for _ in bodies] == bodies
+
+    run(loop_name, main())
+
+
+@on_both_loops
+def test_produces_beyond_one_read_keep_their_order_behind_others_that_wait(loop_name):
+    draw = Random(loop_name)
+    bodies = [
+        draw.choice([PRODUCE] * 9 + [OTHER]) + draw.randbytes(draw.randrange(40_000))
+        if number % 7
+        else PRODUCE + b"wait"
+        for number in range(300)
+    ]
+
+    async def main():
+        echo = Echo()
+        async with serving(echo.serve) as (server, port), client(port) as peer:
+
+            def serve_burst(frames):
+                server.loop.call_later(0.001, echo.release)
+                return echo.serve_burst(frames)
+
+            server.serve_burst = serve_burst
+            stream = b"".join(map(framed, bodies))
+            _, answers = await asyncio.gather(peer.send(stream), peer.receive(len(stream)))
+            assert answers == stream
+
+    run(loop_name, main())
