@@ -12,7 +12,7 @@ from bench.storage import traffic
 from minikafka.protocol.messages.metadata import MetadataRequest
 
 TOPICS = 10
-REQUESTS = 100
+REQUESTS = 500
 
 
 class WideRequests(Scenario):

@@ -7,7 +7,10 @@ partitions that have changed are read and encoded. The response is that of `hand
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import chain, compress, islice
+from operator import not_
 from typing import Any
 
 from minikafka.api.context import RequestContext
@@ -41,31 +44,39 @@ class ImplicitSession(FetchSession):
         self.layout, self.params = layout, params
         self._topics: list[tuple[bytes, list[bytes]]] = []
         self._fetches: dict[bytes, PartitionFetch] = {}
-        self._positions: dict[PartitionFetch, int] = {}
+        self._entry_of: dict[PartitionFetch, bytes] = {}
+        self._order: list[PartitionFetch] = []
         self._encoded: dict[PartitionFetch, bytes] = {}
 
     def take_request(self, body: bytes) -> None:
         """Make a request's partitions those of the session. Raises as `FetchLayout.split`."""
         self._topics = self.layout.split(body)
-        fetches = self._fetches
-        named = [entry for _, entries in self._topics for entry in entries]
-        for entry in fetches.keys() - named:
-            self._encoded.pop(fetches[entry], None)
-            self.forget(fetches.pop(entry).key)
-        for name, entries in self._topics:
-            if changed := [entry for entry in entries if entry not in fetches]:
-                topic = self.layout.decode_topic(name, changed)
-                self.update([topic])
-                for entry, wanted in zip(changed, topic.partitions, strict=True):
-                    key = key_of(topic.topic, topic.topic_id, wanted.partition)
-                    fetches[entry] = self.entries[key]
-        if len(named) != len(self.entries):
+        # Hashing and comparing entries is the largest cost, so each is looked up once.
+        known = [list(map(self._fetches.get, entries)) for _, entries in self._topics]
+        for fetch in self._entry_of.keys() - chain.from_iterable(known):
+            del self._fetches[self._entry_of.pop(fetch)]
+            self._encoded.pop(fetch, None)
+            self.forget(fetch.key)
+        self._order = []
+        for (name, entries), fetches in zip(self._topics, known, strict=True):
+            added = self._add(name, compress(entries, map(not_, fetches)))
+            self._order += [fetch or next(added) for fetch in fetches]
+        if len(self._order) != len(self.entries):
             raise ValueError("a partition is named twice")
-        self._positions = {fetches[entry]: position for position, entry in enumerate(named)}
+
+    def _add(self, name: bytes, new_entries: Iterable[bytes]) -> Iterator[PartitionFetch]:
+        """Decode a topic's new entries, all at once when the first is asked for."""
+        entries = list(new_entries)
+        topic = self.layout.decode_topic(name, entries)
+        self.update([topic])
+        for entry, wanted in zip(entries, topic.partitions, strict=True):
+            fetch = self.entries[key_of(topic.topic, topic.topic_id, wanted.partition)]
+            self._fetches[entry], self._entry_of[fetch] = fetch, entry
+            yield fetch
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """In the order of the request, by which the client shares out `max_bytes`."""
-        return sorted(self.dirty.values(), key=self._positions.__getitem__)
+        return list(filter(set(self.dirty.values()).__contains__, self._order))
 
     def respond(self, context: RequestContext, results: FetchResults | KafkaError) -> None:
         """Answer with what was read, and with the last answer of every other partition."""
@@ -83,23 +94,22 @@ class ImplicitSession(FetchSession):
         if any(answer.error_code for answer in answers.values()):
             context.send_response(fetch_response(context, self, self._all_results(results)))
             return
-        answers = self._encoded | answers
-        fetches = self._fetches
+        in_order = map((self._encoded | answers).__getitem__, self._order)
         responses: dict[bytes, FetchableTopicResponse] = {}
         for name, entries in self._topics:
             if name not in responses:
-                first = fetches[entries[0]]
+                first = self._fetches[entries[0]]
                 responses[name] = FetchableTopicResponse(
                     topic=first.topic, topic_id=first.topic_id, partitions=EncodedArray()
                 )
-            responses[name].partitions += [answers[fetches[entry]] for entry in entries]
+            responses[name].partitions += islice(in_order, len(entries))
         context.send_response(FetchResponse(responses=list(responses.values())))
 
     def _all_results(self, results: FetchResults) -> FetchResults:
         """As if every partition had been read."""
         reads = dict(results)
         aborted: list[Any] | None = [] if self.params.reads_committed else None
-        for fetch in self._positions:
+        for fetch in self._order:
             if fetch not in reads and fetch.partition is not None:
                 reads[fetch] = without_records(fetch.partition, aborted)
         unresolved = {
@@ -107,7 +117,7 @@ class ImplicitSession(FetchSession):
             for fetch, read in results
             if isinstance(read, KafkaError) and read.code in UNRESOLVED
         }
-        order = sorted(self._positions, key=unresolved.__contains__)
+        order = sorted(self._order, key=unresolved.__contains__)
         return [(fetch, reads[fetch]) for fetch in order]
 
 

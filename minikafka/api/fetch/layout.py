@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from copy import copy
 
 from minikafka.protocol.codec import decode, encode
@@ -31,6 +32,7 @@ class FetchLayout:
         topics_at = next(at for at, byte in enumerate(body) if byte != longer[at]) + 1
         self._head, self._tail = body[:topics_at].removesuffix(self._count(0)), body[topics_at:]
         self._partition_bytes = least_bytes(FetchPartition, version, bool(self._no_tags))
+        self._cut = re.compile(b".{%d}" % self._partition_bytes, re.DOTALL).findall
 
     def split(self, body: bytes) -> list[tuple[bytes, list[bytes]]]:
         """The name or id of each topic, and its entries.
@@ -51,7 +53,7 @@ class FetchLayout:
             has_tags = self._no_tags and (body[end] or any(body[at + size - 1 : end : size]))
             if has_tags or end > len(body):
                 raise ValueError("partitions of another size")
-            topics.append((name, [name + body[i : i + size] for i in range(at, end, size)]))
+            topics.append((name, [name + each for each in self._cut(body, at, end)]))
             at = end + len(self._no_tags)
         if not body.startswith(self._head) or body[at:] != self._tail:
             raise ValueError("other parameters")
