@@ -7,10 +7,9 @@ partitions that have changed are read and encoded. The response is that of `hand
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import chain, compress, islice
-from operator import not_
+from itertools import islice
 from typing import Any
 
 from minikafka.api.context import RequestContext
@@ -34,6 +33,8 @@ from minikafka.replication.reading import FetchParams, without_records
 MIN_PARTITIONS = 16
 """With fewer, comparing saves too little."""
 _MAX_REQUEST_BYTES = 1 << 20
+_ByEntry = dict[bytes, PartitionFetch]
+"""The partitions of one topic."""
 
 
 class ImplicitSession(FetchSession):
@@ -42,41 +43,52 @@ class ImplicitSession(FetchSession):
     def __init__(self, layout: FetchLayout, params: FetchParams) -> None:
         super().__init__(NO_SESSION, replica_id=CONSUMER, uses_topic_ids=False, now_ms=0)
         self.layout, self.params = layout, params
-        self._topics: list[tuple[bytes, list[bytes]]] = []
-        self._fetches: dict[bytes, PartitionFetch] = {}
-        self._entry_of: dict[PartitionFetch, bytes] = {}
+        self._topics: list[tuple[bytes, Sequence[bytes]]] = []
+        self._fetches: dict[bytes, _ByEntry] = {}
+        self._entry_of: dict[PartitionFetch, tuple[_ByEntry, bytes]] = {}
         self._order: list[PartitionFetch] = []
         self._encoded: dict[PartitionFetch, bytes] = {}
 
     def take_request(self, body: bytes) -> None:
         """Make a request's partitions those of the session. Raises as `FetchLayout.split`."""
         self._topics = self.layout.split(body)
-        # Hashing and comparing entries is the largest cost, so each is looked up once.
-        known = [list(map(self._fetches.get, entries)) for _, entries in self._topics]
-        for fetch in self._entry_of.keys() - chain.from_iterable(known):
-            del self._fetches[self._entry_of.pop(fetch)]
-            self._encoded.pop(fetch, None)
-            self.forget(fetch.key)
+        self._fetches = {name: self._fetches.get(name, {}) for name, _ in self._topics}
         self._order = []
-        for (name, entries), fetches in zip(self._topics, known, strict=True):
-            added = self._add(name, compress(entries, map(not_, fetches)))
-            self._order += [fetch or next(added) for fetch in fetches]
-        if len(self._order) != len(self.entries):
+        for name, entries in self._topics:
+            self._order += self._take_topic(name, entries)
+        named = set(self._order)
+        if len(named) < len(self._order):
             raise ValueError("a partition is named twice")
+        if len(named) < len(self._entry_of):
+            for fetch in self._entry_of.keys() - named:
+                self._forget_bytes(fetch)
+                self.forget(fetch.key)
 
-    def _add(self, name: bytes, new_entries: Iterable[bytes]) -> Iterator[PartitionFetch]:
-        """Decode a topic's new entries, all at once when the first is asked for."""
-        entries = list(new_entries)
-        topic = self.layout.decode_topic(name, entries)
-        self.update([topic])
-        for entry, wanted in zip(entries, topic.partitions, strict=True):
-            fetch = self.entries[key_of(topic.topic, topic.topic_id, wanted.partition)]
-            self._fetches[entry], self._entry_of[fetch] = fetch, entry
-            yield fetch
+    def _take_topic(self, name: bytes, entries: Sequence[bytes]) -> list[PartitionFetch]:
+        """The partition of each entry; only those that the last request lacked are decoded."""
+        known = self._fetches[name]
+        fetches: list[Any] = list(map(known.get, entries))
+        if not all(fetches):
+            changed = [at for at, fetch in enumerate(fetches) if fetch is None]
+            topic = self.layout.decode_topic(name, [entries[at] for at in changed])
+            self.update([topic])
+            for at, wanted in zip(changed, topic.partitions, strict=True):
+                fetch = self.entries[key_of(topic.topic, topic.topic_id, wanted.partition)]
+                self._forget_bytes(fetch)
+                fetches[at] = known[entries[at]] = fetch
+                self._entry_of[fetch] = known, entries[at]
+        return fetches
+
+    def _forget_bytes(self, fetch: PartitionFetch) -> None:
+        if fetch in self._entry_of:
+            known, entry = self._entry_of.pop(fetch)
+            del known[entry]
+            self._encoded.pop(fetch, None)
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
         """In the order of the request, by which the client shares out `max_bytes`."""
-        return list(filter(set(self.dirty.values()).__contains__, self._order))
+        dirty = set(self.dirty.values())
+        return list(filter(dirty.__contains__, self._order) if len(dirty) > 1 else dirty)
 
     def respond(self, context: RequestContext, results: FetchResults | KafkaError) -> None:
         """Answer with what was read, and with the last answer of every other partition."""
@@ -94,11 +106,11 @@ class ImplicitSession(FetchSession):
         if any(answer.error_code for answer in answers.values()):
             context.send_response(fetch_response(context, self, self._all_results(results)))
             return
-        in_order = map((self._encoded | answers).__getitem__, self._order)
+        in_order: Iterator[Any] = map((self._encoded | answers).__getitem__, self._order)
         responses: dict[bytes, FetchableTopicResponse] = {}
         for name, entries in self._topics:
             if name not in responses:
-                first = self._fetches[entries[0]]
+                first = self._fetches[name][entries[0]]
                 responses[name] = FetchableTopicResponse(
                     topic=first.topic, topic_id=first.topic_id, partitions=EncodedArray()
                 )

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import re
+from collections.abc import Sequence
 from copy import copy
+from struct import Struct
 
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
@@ -13,13 +14,13 @@ from minikafka.protocol.source import least_bytes
 _FIRST_WITH_TOPIC_IDS = 13
 _TOPIC_ID_BYTES = 16
 _MAX_NAME_BYTES = 256
-"""Any legal name fits. Each entry has a copy, so a longer one would multiply a request's size."""
+"""Any legal name fits. A longer one is not worth a place in a session."""
 
 
 class FetchLayout:
     """Of the requests that equal one in all but their topics and partitions.
 
-    An *entry* is the bytes of a topic's name or id, followed by those of one `FetchPartition`.
+    An *entry* is the bytes of one `FetchPartition`.
     """
 
     def __init__(self, request: FetchRequest, version: int) -> None:
@@ -32,14 +33,14 @@ class FetchLayout:
         topics_at = next(at for at, byte in enumerate(body) if byte != longer[at]) + 1
         self._head, self._tail = body[:topics_at].removesuffix(self._count(0)), body[topics_at:]
         self._partition_bytes = least_bytes(FetchPartition, version, bool(self._no_tags))
-        self._cut = re.compile(b".{%d}" % self._partition_bytes, re.DOTALL).findall
 
-    def split(self, body: bytes) -> list[tuple[bytes, list[bytes]]]:
+    def split(self, body: bytes) -> list[tuple[bytes, Sequence[bytes]]]:
         """The name or id of each topic, and its entries.
 
         Raises ValueError, IndexError or ProtocolError if the request has another layout.
         """
-        topics, size = [], self._partition_bytes
+        topics: list[tuple[bytes, Sequence[bytes]]] = []
+        size = self._partition_bytes
         topic_count, at = self._read_count(body, len(self._head), 4)
         for _ in range(topic_count):
             if self._version >= _FIRST_WITH_TOPIC_IDS:
@@ -53,16 +54,15 @@ class FetchLayout:
             has_tags = self._no_tags and (body[end] or any(body[at + size - 1 : end : size]))
             if has_tags or end > len(body):
                 raise ValueError("partitions of another size")
-            topics.append((name, [name + each for each in self._cut(body, at, end)]))
+            topics.append((name, Struct(f"{size}s" * count).unpack_from(body, at)))
             at = end + len(self._no_tags)
         if not body.startswith(self._head) or body[at:] != self._tail:
             raise ValueError("other parameters")
         return topics
 
-    def decode_topic(self, name: bytes, entries: list[bytes]) -> FetchTopic:
+    def decode_topic(self, name: bytes, entries: Sequence[bytes]) -> FetchTopic:
         """The topic with these of its entries. Raises ProtocolError."""
-        partitions = b"".join([entry[len(name) :] for entry in entries])
-        topic = name + self._count(len(entries)) + partitions + self._no_tags
+        topic = name + self._count(len(entries)) + b"".join(entries) + self._no_tags
         body = self._head + self._count(1) + topic + self._tail
         return decode(FetchRequest, self._version, body)[0].topics[0]
 

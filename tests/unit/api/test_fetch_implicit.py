@@ -54,16 +54,21 @@ async def test_any_sequence_of_fetches_is_answered_alike(both, version):
         consumer.append(random.choice(keys))
         for read in random.sample(keys, 5):
             consumer.offsets[read] = both.general.cluster.replicas.partition(*read).high_watermark
+        consumer.offsets[random.choice(keys)] = 0  # a seek, to bytes that were sent before
         keys = keys[turn % len(keys) :] + keys[: turn % len(keys)]  # as librdkafka rotates them
         match turn % 10:
             case 2:
                 keys.remove(key)
+            case 3:
+                keys = [each for each in keys if each[0] == key[0]]
             case 4:
                 keys.insert(3, ("a", 99))
+            case 5:
+                random.shuffle(keys)
             case 6:
                 consumer.move_leader(key, to=2)
             case 8:
-                keys.append(key)
+                keys[keys.index(key) - 1] = key
         assert answered_alike(consumer.send(keys, isolation_level=turn // 25 % 2)).responses
         consumer.move_leader(key, to=1)
     assert both.single.decoded_count == 6, "only those that name a partition twice"
@@ -91,7 +96,7 @@ async def test_the_session_ends_with_its_connection(both):
     assert not cluster.services.implicit_fetch_sessions
 
 
-async def test_an_overlong_name_is_not_copied_for_each_partition(both):
+async def test_an_overlong_name_is_not_kept(both):
     consumer, name = Consumer(both, 12), "x" * 1000
     consumer.ids[name] = consumer.ids["a"]
     response = answered_alike(consumer.send([(name, index) for index in range(20)]))
