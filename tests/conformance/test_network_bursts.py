@@ -144,7 +144,14 @@ def test_a_burst_that_fails_closes_its_connections_and_no_other(loop_name, caplo
 @on_both_loops
 @pytest.mark.parametrize(
     ("rest", "bursts"),
-    [("before", [4]), ("during", [2, 2]), ("after", [2]), ("end", [2]), ("reset", [2])],
+    [
+        ("before", [4]),
+        ("during", [2, 2]),
+        ("after", [2]),
+        ("end", [2]),
+        ("reset", [2]),
+        ("no memory", [2]),
+    ],
 )
 def test_a_request_that_a_read_cuts_joins_its_burst_but_is_not_waited_for(loop_name, rest, bursts):
     bodies = [PRODUCE + b"request %d" % n for n in range(4)]
@@ -170,10 +177,12 @@ def test_a_request_that_a_read_cuts_joins_its_burst_but_is_not_waited_for(loop_n
                 return echo.serve_burst(frames)
 
             server.serve_burst = serve_burst
-            arrive("before", "end", "reset")
+            arrive("before", "end", "reset", "no memory")
+            server.memory.charge(held := server.memory.capacity if rest == "no memory" else 0)
             connection.get_buffer(-1)[:cut] = stream[:cut]
             connection.buffer_updated(cut)
             assert echo.bursts == bursts
+            server.memory.release(held)
             arrive("after")
             if rest in ("end", "reset"):
                 await until(lambda: not server.connections)

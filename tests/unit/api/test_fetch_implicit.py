@@ -87,6 +87,19 @@ async def test_only_the_partition_that_wakes_a_fetch_is_read(both):
     assert [fetch.index for fetch in session.to_read(False)] == [7]
 
 
+async def test_a_partition_that_is_no_longer_named_wakes_no_fetch(both):
+    consumer = Consumer(both)
+    dropped, *others = consumer.offsets
+    consumer.send([dropped, *others], max_wait_ms=60_000)
+    both.do(lambda cluster: cluster.services.purgatory.expire_all())
+    wires = consumer.send(others, max_wait_ms=60_000)
+    consumer.append(dropped)
+    await asyncio.sleep(0)
+    assert wires[0].data is None
+    both.do(lambda cluster: cluster.services.purgatory.expire_all())
+    assert answered_alike(wires).responses
+
+
 async def test_the_session_ends_with_its_connection(both):
     consumer, cluster = Consumer(both), both.single.cluster
     consumer.send(consumer.offsets)
