@@ -53,38 +53,42 @@ def screen(
     for batch in batches:
         headers.append(header := read_header(batch))
         (
-            offset,
+            base_offset,
             length,
             _,
             magic,
             crc,
-            bits,
-            delta,
+            attributes,
+            last_offset_delta,
             first_ms,
             max_ms,
-            producer,
+            producer_id,
             _,
-            sequence,
+            base_sequence,
             count,
         ) = header
         if not (
-            offset == 0
+            base_offset == 0
             and magic == MAGIC
-            and bits in passing
+            and attributes in passing
             and length + LOG_OVERHEAD_BYTES == len(batch) <= max_bytes
-            and 0 < count == delta + 1
-            and (producer < 0 or sequence >= 0)
+            and 0 < count == last_offset_delta + 1
+            and (producer_id < 0 or base_sequence >= 0)
             and earliest <= first_ms <= max_ms <= latest
             and crc32c(batch[ATTRIBUTES_AT:]) == crc
         ):
             return None
-        if bits & CODEC_MASK:
+        if attributes & CODEC_MASK:
             continue
-        span = max_ms - first_ms
+        span_ms = max_ms - first_ms
         try:
-            most, least, has_null_key = walk_records(batch[HEADER_BYTES:], count, span)
+            largest, smallest, has_null_key = walk_records(batch[HEADER_BYTES:], count, span_ms)
         except MalformedRecordError:
             return None
-        if most != span or first_ms + least < earliest or (has_null_key and rules.compacted):
+        if (
+            largest != span_ms
+            or first_ms + smallest < earliest
+            or (has_null_key and rules.compacted)
+        ):
             return None
     return headers
