@@ -25,11 +25,24 @@ class UnexpectedTls(MalformedMessage):
     """The peer has answered plain text with a TLS alert."""
 
 
+def _has_views(buffer: bytearray) -> bool:
+    try:
+        buffer.append(buffer.pop())  # resizing is refused while any view of it lives
+    except BufferError:
+        return True
+    return False
+
+
 class FrameReceiver(asyncio.BufferedProtocol):
-    """The receiving half of a channel; `frame_received` is the other half's."""
+    """The receiving half of a channel; `frame_received` is the other half's.
+
+    With `reuses_buffer`, a large frame's memory is kept for the next one until a small frame comes.
+    """
 
     def __init__(self) -> None:
         self.frame_max_bytes = FRAME_MAX_BYTES
+        self.reuses_buffer = False
+        self._spare: bytearray | None = None
         self._scratch = memoryview(bytearray(_SCRATCH_BYTES))
         self._part = 0  # bytes of an unfinished size prefix at the start of the scratch
         self._own: memoryview | None = None
@@ -63,13 +76,22 @@ class FrameReceiver(asyncio.BufferedProtocol):
             position = start + size
             if position > end:
                 self._part = 0
-                self._own = memoryview(bytearray(size))
+                self._own = self._allocate(size)
                 self._filled = end - start
                 self._own[: self._filled] = scratch[start:end]
                 return
+            self._spare = None
             self.frame_received(bytes(scratch[start:position]))
         self._part = end - position
         scratch[: self._part] = bytes(scratch[position:end])
+
+    def _allocate(self, size: int) -> memoryview:
+        buffer = self._spare
+        if buffer is None or len(buffer) < size or _has_views(buffer):
+            buffer = bytearray(size)
+        if self.reuses_buffer:
+            self._spare = buffer
+        return memoryview(buffer)[:size]
 
     def frame_received(self, frame: Buffer) -> None:
         """One whole frame, without its size; the receiver may keep it."""

@@ -43,7 +43,8 @@ class ReplicationSettings(Declared):
         kind=INT,
         at_least=0,
         hostile=(1, 1000, 1048576),
-        doc="What a follower asks for per partition. A larger first batch comes all the same.",
+        doc="What a follower asks for per partition. A larger first batch comes all the same. "
+        "Where it is not given, large batches are fetched four at a time, up to 4 MiB.",
     )
     replica_fetch_min_bytes = setting(
         "replica.fetch.min.bytes",

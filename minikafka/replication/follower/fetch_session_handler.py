@@ -68,7 +68,7 @@ class FetchSessionHandler:
     def fill(self, request: FetchRequest, max_bytes: int) -> None:
         """Name in `request`, which must be sent, what has changed since the last one.
 
-        `max_bytes` is the limit for each partition.
+        `max_bytes` is the limit for each partition that does not want more.
         """
         request.session_id = self._session_id
         request.session_epoch = self._epoch
@@ -87,7 +87,7 @@ class FetchSessionHandler:
                     fetch_offset=position.fetch_offset,
                     last_fetched_epoch=position.last_fetched_epoch,
                     log_start_offset=position.log_start_offset,
-                    partition_max_bytes=max_bytes,
+                    partition_max_bytes=max(max_bytes, fetch_state.wanted_bytes),
                 )
             )
         request.topics = list(topics.values())
@@ -112,6 +112,7 @@ class FetchSessionHandler:
             return None
         changed.clear()
         position = fetch_state.requested = fetch_state.position()
+        max_bytes = max(max_bytes, fetch_state.wanted_bytes)
         limits = request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level
         topic = _ONE, fetch_state.key[0].bytes, _ONE, fetch_state.key[1], *position, max_bytes
         tags = _AFTER_PARTITION, replica.replica_id, replica.replica_epoch, 0

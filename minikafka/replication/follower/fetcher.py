@@ -19,6 +19,7 @@ from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
 from minikafka.log.errors import BatchAroundStartError, OffsetGapError
 from minikafka.protocol.errors import ErrorCode, error_code
+from minikafka.records.batch import HEADER_BYTES, read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.replication.follower.leader_endpoint import LeaderEndpoint
 from minikafka.replication.follower.partition_fetch_state import PartitionFetchState, PartitionKey
@@ -53,6 +54,7 @@ class ReplicaFetcher:
         self._client_id = f"broker-{settings.node_id}-fetcher-{number}"
         self._backoff = Backoff(context.random, _RETRY_MS, settings.replica_fetch_backoff_ms)
         self._leader = LeaderEndpoint(leader_id, self._client_id, context)
+        self._may_raise_limit = "replica.fetch.max.bytes" not in settings.originals
         self._session = self._leader.session
         # All partitions. Each is in the session, or among those that must be truncated or flushed
         # before, or among those that pause.
@@ -246,6 +248,8 @@ class ReplicaFetcher:
                 self._pause(fetch_state)
                 return
             fetch_state.failures = 0
+            if len(records) >= HEADER_BYTES and self._may_raise_limit:
+                fetch_state.expect_batches_of(read_header(records).size_bytes)
             if partition.throttled_as_follower:
                 context.quota.record(len(records), loop_time_ms())
             self._fetch_next(fetch_state)

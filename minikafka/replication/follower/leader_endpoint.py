@@ -70,6 +70,7 @@ class LeaderEndpoint:
                 self._is_unreachable = True
                 logger.warning("%s: leader %d: %s", self._client_id, self._leader_id, error)
             raise
+        self._channel.reuses_buffer = True
         self._is_unreachable = False
         return True
 

@@ -10,6 +10,8 @@ if TYPE_CHECKING:
 
 PartitionKey = tuple[UUID, int]
 """Topic id and partition index."""
+_BATCHES = 4
+_MAX_WANTED_BYTES = 4 << 20
 
 
 class FetchPosition(NamedTuple):
@@ -39,6 +41,7 @@ class PartitionFetchState:
         "partition",
         "requested",
         "resume_ms",
+        "wanted_bytes",
     )
 
     def __init__(self, partition: Partition) -> None:
@@ -56,6 +59,8 @@ class PartitionFetchState:
         self.is_removed = False
         self.failures = 0
         self.resume_ms = 0
+        # Raises the limit of the next fetch, for large batches.
+        self.wanted_bytes = 0
 
     def __repr__(self) -> str:
         return f"<PartitionFetchState {self.partition.name}>"
@@ -77,6 +82,13 @@ class PartitionFetchState:
         return FetchPosition(
             self.leader_epoch, log.log_end_offset, log.leader_epochs.latest, log.log_start_offset
         )
+
+    def expect_batches_of(self, size_bytes: int) -> None:
+        """Ask for several such batches at a time, unless a throttle must dose them (ADR 25)."""
+        partition = self.partition
+        leaders = partition.log.settings.leader_replication_throttled_replicas
+        is_throttled = partition.throttled_as_follower or leaders
+        self.wanted_bytes = 0 if is_throttled else min(_BATCHES * size_bytes, _MAX_WANTED_BYTES)
 
     def pause(self, now_ms: int, first_ms: int, longest_ms: int) -> None:
         """Do not fetch it for a while, which doubles with every failure in a row."""

@@ -1,0 +1,39 @@
+"""How many batches a follower that catches up takes with each fetch (ADR 25)."""
+
+import asyncio
+
+import pytest
+from harness.replicated import TOPIC, tell
+from scenarios.replication.replication_stories import opened
+from scenarios.replication.throttle_stories import TOPIC_CONFIGS
+
+ONE_BY_ONE = [1, 2, 3, 4, 5, 6]
+
+
+@pytest.mark.parametrize(
+    ("size", "settings", "configs", "expected"),
+    [
+        (600_000, {}, {}, [1, 5, 6]),
+        (200_000, {}, {}, [5, 6]),
+        (1_500_000, {}, {"max_message_bytes": "2000000"}, [1, 3, 5, 6]),
+        (600_000, {"replica_fetch_max_bytes": "1048576"}, {}, ONE_BY_ONE),
+        (600_000, {"replica_fetch_response_max_bytes": "1048576"}, {}, ONE_BY_ONE),
+        (600_000, {}, {"leader_replication_throttled_replicas": "0:1"}, ONE_BY_ONE),
+        (600_000, {}, {"follower_replication_throttled_replicas": "0:3"}, ONE_BY_ONE),
+    ],
+)
+def test_log_end_offsets_of_a_new_replica(size, settings, configs, expected):
+    async def story(world):
+        await opened(world, 1)
+        world.configure(TOPIC_CONFIGS, TOPIC, **configs)
+        await asyncio.sleep(1)
+        for _ in range(6):
+            await world.produce(1, bytes(size))
+        world.change(replicas=[1, 3], adding_replicas=[3])
+        leader, ends = world.nodes[1].partition(), set()
+        while 6 not in ends:
+            await asyncio.sleep(0.00005)
+            ends |= {follower.log_end_offset for follower in leader.followers.values()}
+        assert sorted(end for end in ends if end > 0) == expected
+
+    tell(story, 7, **settings)
