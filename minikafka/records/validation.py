@@ -2,6 +2,7 @@
 
 `require_one_batch` runs before the partition's log is looked at, `validate` in the log. Between
 them lie the api's checks (topic known, leader here), after them sequence and epoch of the producer.
+Batches that `screening` passes do not come here, so a new refusal must be known there, too.
 
 Records of an uncompressed batch are always walked. A compressed batch that keeps its codec is
 checked by its header only: the broker need not decompress it and may even lack the codec's package.

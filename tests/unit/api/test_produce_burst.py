@@ -126,8 +126,11 @@ async def test_answers_and_files_are_those_of_single_requests(both, config, writ
         both.do(lambda cluster: cluster.services.purgatory.expire_all())
         assert [(w.data, w.closed) for w in together] == [(w.data, w.closed) for w in alone]
     assert files_of(both.single.cluster) == files_of(both.general.cluster)
-    is_rewriting = config[1] in ("LogAppendTime", "lz4")
-    assert is_rewriting or sum(count > 1 for count in writes) > 10
+    shared = sum(count > 1 for count in writes)
+    if config[1] in ("LogAppendTime", "lz4"):  # batches that are rewritten go one by one
+        assert shared == 0
+    else:
+        assert shared > 10
 
 
 async def test_the_checkpoint_learns_a_leader_epoch_that_a_burst_begins(both):
