@@ -22,10 +22,27 @@ layout_of = lru_cache(Struct)
 
 
 class RequestTemplates(dict[Hashable, Any]):
-    """A broker's templates by the bytes that do not vary; enough for ten thousand partitions."""
+    """A broker's templates by the bytes that do not vary; enough for ten thousand partitions.
+
+    `by_head` leads to some of them by their client id as well, which saves parsing it.
+    """
+
+    def __init__(self) -> None:
+        self.by_head: dict[Hashable, Any] = {}
 
     def remember(self, key: Hashable, template: object) -> None:
         """Keep a template. When there are too many, those still in use are learned again."""
         if len(self) >= _MAX_TEMPLATES:
             self.clear()
         self[key] = template
+
+    def remember_head(self, head: Hashable, found: object) -> None:
+        """The same for `by_head`: many client ids do not displace the templates."""
+        if len(self.by_head) >= _MAX_TEMPLATES:
+            self.by_head.clear()
+        self.by_head[head] = found
+
+    def clear(self) -> None:
+        """Forget all, and so let go of their partitions."""
+        super().clear()
+        self.by_head.clear()

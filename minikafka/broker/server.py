@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.api.dispatch import Dispatcher
 from minikafka.api.listeners import Listeners
-from minikafka.api.produce.burst import serve_burst
+from minikafka.api.produce.burst import ProduceBursts
 from minikafka.api.services import BrokerServices
 from minikafka.broker.assignments_manager import AssignmentsManager
 from minikafka.broker.dynamic_listeners import DynamicListeners
@@ -146,7 +146,8 @@ class BrokerServer:
         for each in coordinators:
             each.start()
         if intercept is None:
-            await self.listeners.accept(dispatcher.serve, partial(serve_burst, services))
+            bursts = ProduceBursts(services.request_templates)
+            await self.listeners.accept(dispatcher.serve, bursts.serve)
         else:
             await self.listeners.accept(intercept(dispatcher))
         services.producer_ids.start()

@@ -4,8 +4,6 @@ Segment, indexes, leader epochs and producer state follow each batch in the same
 """
 
 from collections.abc import Sequence
-from itertools import accumulate
-from operator import attrgetter
 
 from minikafka.log.batches import with_time
 from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_disk_full
@@ -26,10 +24,8 @@ from minikafka.records.batch import (
     walk,
 )
 from minikafka.records.errors import CorruptRecordError
+from minikafka.records.screening import Screened
 from minikafka.runtime.buffers import Buffer
-
-_record_count = attrgetter("record_count")
-_max_timestamp = attrgetter("max_timestamp")
 
 
 class LogAppender:
@@ -83,7 +79,7 @@ class LogAppender:
             assign_offsets(batch, 0, NO_EPOCH)
             raise
         segments.last_append = (base_offset, segment.size)
-        segment.batch_appended(last_offset, timestamp, size, segments.index_interval_bytes)
+        segment.batches_appended([(last_offset, timestamp, size)], segments.index_interval_bytes)
         log.log_end_offset = last_offset + 1
         if header.producer_id >= 0:
             self._update_producers(header, base_offset, batch)
@@ -92,7 +88,7 @@ class LogAppender:
     def append_together(
         self,
         batches: Sequence[memoryview],
-        headers: Sequence[BatchHeader],
+        screened: Screened,
         leader_epoch: int,
         wall_ms: int,
     ) -> list[int] | None:
@@ -102,24 +98,20 @@ class LogAppender:
         """
         log, segments = self._log, self._segments
         segment = segments.active
-        offsets = list(accumulate(map(_record_count, headers), initial=log.log_end_offset))
-        newest, size = max(headers, key=_max_timestamp), sum(map(len, batches))
+        offsets, extents, size, max_timestamp, sequenced = screened
         if not (
             segment.size
             and leader_epoch == segments.last_batch_epoch
-            and segments.has_room(newest, offsets[-1] - 1, size, wall_ms)
+            and segments.has_room(max_timestamp, offsets[-1] - 1, size, wall_ms)
             and len(segment.index) + len(batches) <= segment.index_entries_max
         ):
             return None
-        for batch, base_offset in zip(batches, offsets, strict=False):
-            assign_offsets(batch, base_offset, leader_epoch)
+        for at, batch in enumerate(batches):
+            assign_offsets(batch, offsets[at], leader_epoch)
         segment.file.append(batches)
-        interval = segments.index_interval_bytes
-        for batch, header, base_offset in zip(batches, headers, offsets, strict=False):
-            last_offset = base_offset + header.last_offset_delta
-            segment.batch_appended(last_offset, header.max_timestamp, len(batch), interval)
-            if header.producer_id >= 0:
-                self._update_producers(header, base_offset, batch)
+        segment.batches_appended(extents, segments.index_interval_bytes)
+        for base_offset, header in sequenced.items():
+            self._producers.update(header, base_offset)
         segments.last_append = (offsets[-2], segment.size - len(batches[-1]))
         log.log_end_offset = offsets[-1]
         return offsets
@@ -140,7 +132,7 @@ class LogAppender:
         fitting_bytes = 0
         for header, batch in found:
             if not segments.has_room(
-                header, header.last_offset, fitting_bytes + len(batch), wall_ms
+                header.max_timestamp, header.last_offset, fitting_bytes + len(batch), wall_ms
             ):
                 self._write(fitting)
                 fitting, fitting_bytes = [], 0
@@ -188,11 +180,10 @@ class LogAppender:
                 # Before the batches: what can fail must not fail when they are in the log.
                 self._begin_epoch(header.partition_leader_epoch, header.base_offset)
         segment.file.append([batch for _, batch in batches])
-        interval = segments.index_interval_bytes
+        extents = [(each.last_offset, each.max_timestamp, len(batch)) for each, batch in batches]
+        segment.batches_appended(extents, segments.index_interval_bytes)
+        log.log_end_offset = batches[-1][0].next_offset
         for header, batch in batches:
-            last_offset = header.last_offset
-            segment.batch_appended(last_offset, header.max_timestamp, len(batch), interval)
-            log.log_end_offset = last_offset + 1
             if header.producer_id >= 0:
                 self._update_producers(header, header.base_offset, batch)
 

@@ -5,14 +5,14 @@ A sealed segment is its files: its indexes are loaded when somebody looks and ma
 """
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from minikafka.log.batches import NoBatchError, batch_holding, find_batch, walk_headers
 from minikafka.log.errors import CorruptLogError
 from minikafka.log.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.log.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, SegmentFiles
 from minikafka.log.transaction_index import TransactionIndex
-from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
+from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, Extent
 from minikafka.runtime.disk import DataFile, Disk
 
 _LOG = logging.getLogger("minikafka.log")
@@ -187,12 +187,8 @@ class Segment:
             for position, header in self.headers(end=size):
                 self.size = position
                 if is_expressible(self, header):
-                    self.batch_appended(
-                        header.last_offset,
-                        header.max_timestamp,
-                        header.size_bytes,
-                        DEFAULT_INDEX_INTERVAL_BYTES,
-                    )
+                    extent = header.last_offset, header.max_timestamp, header.size_bytes
+                    self.batches_appended([extent], DEFAULT_INDEX_INTERVAL_BYTES)
         finally:
             self.size = size
         assert self._index is not None
@@ -222,32 +218,32 @@ class Segment:
 
     # -- writing ----------------------------------------------------------------------------------
 
-    def batch_appended(
-        self, last_offset: int, max_timestamp: int, size: int, interval: int
-    ) -> None:
-        """Take a batch of `size` bytes, just written at the end, into size, timestamps and indexes.
+    def batches_appended(self, extents: Sequence[Extent], interval: int) -> None:
+        """Take batches, just written at the end, into size, timestamps and indexes.
 
-        Order as in Kafka: the largest timestamp first, then an index entry for this batch if more
+        Order as in Kafka: the largest timestamp first, then an index entry for a batch if more
         than `interval` bytes were appended since the last one.
         """
         if not self.size:
-            self.first_timestamp = max_timestamp
+            _, self.first_timestamp, _ = extents[0]
             if self._index is None or self._time_index is None:
-                self.reset_indexes(max_timestamp)  # not before: thousands of logs stay empty
-        if max_timestamp > self.largest.timestamp:
-            self.largest = TimeEntry(max_timestamp, last_offset)
-        if self.bytes_since_index_entry > interval:
-            index, time_index = self._index, self._time_index
-            if index is None or time_index is None:
-                index, time_index = self.index, self.time_index
-            entries = index.add(last_offset - self.base_offset, self.size)
-            time_index.add(self.largest.timestamp, self.largest.offset - self.base_offset)
-            self.bytes_since_index_entry = 0
-            if entries >= self.index_entries_max:
-                self.last_offset_limit = last_offset
+                self.reset_indexes(self.first_timestamp)  # not before: thousands of logs stay empty
+        index, time_index = self.index, self.time_index
+        largest, indexed = self.largest, None
+        for last_offset, max_timestamp, size in extents:
+            if max_timestamp > largest.timestamp:
+                largest = self.largest = TimeEntry(max_timestamp, last_offset)
+            if self.bytes_since_index_entry > interval:
+                if largest is not indexed:
+                    time_index.add(largest.timestamp, largest.offset - self.base_offset)
+                    indexed = largest
+                if index.add(last_offset - self.base_offset, self.size) >= self.index_entries_max:
+                    self.last_offset_limit = last_offset
+                self.bytes_since_index_entry = size
+            else:
+                self.bytes_since_index_entry += size
+            self.size += size
         self.indexes_written = False
-        self.bytes_since_index_entry += size
-        self.size += size
 
     def truncate(self, offset: int) -> int:
         """Drop the batches that reach `offset`; returns the new end offset.

@@ -138,14 +138,13 @@ class LogSegments:
 
     # -- rolling ----------------------------------------------------------------------------------
 
-    def has_room(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
+    def has_room(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
         """Whether `size` bytes up to `last_offset` surely fit; False asks for `is_roll_due`."""
         segment = self.active
         return (
             segment.size + size <= self.segment_bytes
             and last_offset <= segment.last_offset_limit
-            and (header.max_timestamp if segment.first_timestamp >= 0 else wall_ms)
-            <= segment.roll_at
+            and (timestamp if segment.first_timestamp >= 0 else wall_ms) <= segment.roll_at
         )
 
     def is_roll_due(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
@@ -159,7 +158,7 @@ class LogSegments:
         if active.roll_at == ROLL_TIME_UNKNOWN:
             active.load_timestamps()
             self.set_roll_limits(active.first_timestamp)
-        return not self.has_room(header, last_offset, size, wall_ms)
+        return not self.has_room(header.max_timestamp, last_offset, size, wall_ms)
 
     def set_roll_limits(self, first_timestamp: int) -> None:
         """Set from when on the active segment is too old, and when its indexes are full.

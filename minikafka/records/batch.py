@@ -139,14 +139,17 @@ class BatchHeader(NamedTuple):
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
+Extent = tuple[int, int, int]
+"""What the indexes need of a batch: (last offset, largest timestamp, size in bytes)."""
+
 _tuple_new = tuple.__new__
-_unpack_header = HEADER.unpack_from
+unpack_header = HEADER.unpack_from
 _stamp = Struct(">qii").pack_into
 
 
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     """The header at `position`, unchecked; 61 bytes must be there."""
-    return _tuple_new(BatchHeader, _unpack_header(buffer, position))
+    return _tuple_new(BatchHeader, unpack_header(buffer, position))
 
 
 def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
@@ -198,7 +201,7 @@ def walk(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]
     """
     end = len(buffer)
     while end - position >= HEADER_BYTES:
-        header = _tuple_new(BatchHeader, _unpack_header(buffer, position))
+        header = _tuple_new(BatchHeader, unpack_header(buffer, position))
         length = header.batch_length
         if header.magic != MAGIC or length < _MINIMUM_LENGTH:
             raise CorruptRecordError(

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from minikafka.protocol.types import Buffer
 from minikafka.records.columns import FEWEST_IN_COLUMNS, LEAST_DELTA, Columns
-from minikafka.records.layouts import KnownLayouts
+from minikafka.records.layouts import NO_SKELETON, KnownLayouts, Skeleton
 from minikafka.records.varint import (
     Body,
     MalformedRecordError,
@@ -107,6 +107,14 @@ def _walk_records(
     if largest is None:
         return _scan(data, start, end, count, _NO_COLUMNS)
     return largest, columns.smallest(min_delta), has_null_key
+
+
+def known_skeleton(size: int, count: int, *, needs_keys: bool) -> Skeleton:
+    """Of the sound bodies of `size` bytes that `walk_records` has met; or `NO_SKELETON`."""
+    layout = _known.get((0, size, count))
+    if layout is None or (needs_keys and layout.has_null_key):
+        return NO_SKELETON
+    return layout.skeleton()
 
 
 def _position_in_mapping(view: memoryview, mapping: mmap) -> int:

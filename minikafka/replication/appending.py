@@ -104,11 +104,11 @@ class RecordAppender:
         ):
             return None
         log, wall_ms = partition.log, self._wall_clock.now_ms()
-        headers = screen(batches, partition.rules, api_version, wall_ms)
-        if not (headers and log.producers.are_next(headers)):
+        screened = screen(batches, log.log_end_offset, partition.rules, api_version, wall_ms)
+        if screened is None or not log.producers.are_next(screened.sequenced.values()):
             return None
         try:
-            offsets = log.append_together(batches, headers, partition.leader_epoch, wall_ms)
+            offsets = log.append_together(batches, screened, partition.leader_epoch, wall_ms)
         except OSError as error:
             self._replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error

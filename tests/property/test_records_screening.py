@@ -47,9 +47,14 @@ def test_what_passes_is_valid_as_it_is(settings):
     draw, rules, passed = Random(str(settings)), ProduceRules(**settings), 0
     for _ in range(3000):
         batch, version = random_batch(draw), draw.choice([6, 7])
-        if headers := screen([memoryview(batch)], rules, version, NOW_MS):
+        if screened := screen([memoryview(batch)], 5, rules, version, NOW_MS):
             one = require_one_batch(memoryview(bytearray(batch)), version)
-            assert validate(one, rules, NOW_MS) == (batch, *headers)
+            stored, header = validate(one, rules, NOW_MS)
+            assert stored == batch
+            extent = 5 + header.last_offset_delta, header.max_timestamp, len(batch)
+            assert screened.extents == [extent]
+            has_producer = header.producer_id >= 0 or header.is_transactional
+            assert screened.sequenced == ({5: header} if has_producer else {})
             passed += 1
     assert passed > 100 or "timestamp_type" in settings
 
@@ -57,11 +62,11 @@ def test_what_passes_is_valid_as_it_is(settings):
 def test_a_batch_without_records_does_not_pass():
     batch = build_batch([(NOW_MS, None, b"v", ())], codec=Codec.LZ4)
     header = read_header(batch)._replace(record_count=0, last_offset_delta=-1)
-    assert screen([memoryview(encode_batch(header, b""))], ProduceRules(), 7, NOW_MS) is None
+    assert screen([memoryview(encode_batch(header, b""))], 0, ProduceRules(), 7, NOW_MS) is None
 
 
 @pytest.mark.parametrize("codec", Codec)
 def test_usual_batches_pass_unless_a_damaged_one_is_among_them(codec):
     good = memoryview(build_batch([(NOW_MS + n, None, b"v", ()) for n in range(20)], codec=codec))
-    assert screen([good, good], ProduceRules(), 7, NOW_MS) == [read_header(good)] * 2
-    assert screen([good, good[:-1], good], ProduceRules(), 7, NOW_MS) is None
+    assert screen([good, good], 0, ProduceRules(), 7, NOW_MS).offsets == [0, 20, 40]
+    assert screen([good, good[:-1], good], 0, ProduceRules(), 7, NOW_MS) is None

@@ -36,6 +36,8 @@ _FIRST_WITH_LOG_START = 5
 FIRST_FLEXIBLE = 9
 _FIRST_WITH_TOPIC_IDS = 13
 _INT32 = Struct(">i")
+_TAG_BYTES = 3
+"""Behind the records: no tagged fields of partition, topic and request."""
 
 
 class ProduceTemplate:
@@ -68,21 +70,28 @@ class ProduceTemplate:
         self._pack = layout.pack
         self._size = layout.size - _INT32.size
 
-    def records(self, frame: memoryview, at: int) -> memoryview | None:
-        """The records whose length stands at `at`, unless this request needs the decoder."""
+    def records_start(self, frame: memoryview, at: int) -> int:
+        """Where the records begin whose length stands at `at`; 0 unless they fill the request."""
         try:
             if self.version >= FIRST_FLEXIBLE:
                 size, at = uvarint(frame, at + 1, frame[at])
-                size -= 1
-                records = frame[at:-3]  # before the tags of partition, topic and request
-                if frame[-3] or frame[-2] or frame[-1]:
-                    return None
+                size, end = size - 1, len(frame) - _TAG_BYTES
             else:
-                (size,), records = _INT32.unpack_from(frame, at), frame[at + 4 :]
+                (size,), at, end = _INT32.unpack_from(frame, at), at + _INT32.size, len(frame)
         except (IndexError, StructError):
+            return 0
+        return at if HEADER_BYTES <= size == end - at else 0
+
+    def records(self, frame: memoryview, start: int) -> memoryview | None:
+        """The records at `records_start`, unless this request needs the decoder."""
+        if not start:
             return None
-        if len(records) != size or size < HEADER_BYTES:
+        if self.version < FIRST_FLEXIBLE:
+            records = frame[start:]
+        elif frame[-3] or frame[-2] or frame[-1]:
             return None
+        else:
+            records = frame[start:-_TAG_BYTES]
         if records[ATTRIBUTES_AT + 1] & TRANSACTIONAL_BIT and not self._is_verified(records):
             return None
         return records
@@ -117,8 +126,8 @@ class ProduceTemplate:
         self, partition: Partition, correlation_ids: list[int], batches: list[memoryview]
     ) -> list[Answer]:
         """The same for several requests, with one write if none is exceptional."""
-        if len(batches) == 1:
-            return [self.serve(correlation_ids[0], batches[0])]
+        if len(batches) < 2:
+            return [self.serve(correlation_ids[0], batches[0])] if batches else []
         acks, appender = self.request.acks, self._services.appender
         try:
             offsets = appender.append_together(partition, batches, acks, self.version)
@@ -236,7 +245,9 @@ def serve(context: RequestContext, frame: memoryview, start: int) -> bool:
     """Serve the request whose body is at `start`; False, with nothing changed, if it is unknown."""
     version, services = context.version, context.services
     template, at = find_template(services.request_templates, version, frame, start)
-    if template is None or (records := template.records(frame, at)) is None:
+    if template is None:
+        return False
+    if (records := template.records(frame, template.records_start(frame, at))) is None:
         return False
     answer = template.serve(context.correlation_id, records, context.client_id)
     complete_exchange(context.exchange, answer)

@@ -168,9 +168,7 @@ class ProducerStates:
         last_sequences: dict[int, int] = {}
         for header in headers:
             is_transactional = header.attributes & TRANSACTIONAL_BIT != 0
-            if (producer_id := header.producer_id) < 0 and not is_transactional:
-                continue
-            entry = self.entries.get(producer_id)
+            entry = self.entries.get(producer_id := header.producer_id)
             if entry is None or header.producer_epoch != entry.epoch:
                 return False
             if is_transactional != (entry.transaction_first_offset >= 0):

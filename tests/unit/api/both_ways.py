@@ -10,6 +10,7 @@ from typing import Any
 from harness.peer import framed
 
 from minikafka.api.dispatch import Dispatcher
+from minikafka.api.produce.burst import ProduceBursts
 from minikafka.network.pipe_sender import NEVER
 from minikafka.protocol.apis import (
     ApiKey,
@@ -80,6 +81,7 @@ class Way:
     def __init__(self, cluster: Any, *, decodes_all: bool) -> None:
         self.cluster = cluster
         self.dispatcher = Dispatcher(cluster.services)
+        self.bursts = ProduceBursts(cluster.services.request_templates)
         self.decoded_count = 0
         for key in (ApiKey.PRODUCE, ApiKey.FETCH):
             api = self.dispatcher._load(key)

@@ -10,7 +10,6 @@ from unit.api.both_ways import NOW_MS, Wire, frame_of
 from unit.api.test_fetch_both_ways import request as fetch_request
 from unit.api.test_produce_both_ways import ORDERS, Coordinator, answer_of, request
 
-from minikafka.api.produce.burst import serve_burst
 from minikafka.metadata.replay import replay_record
 from minikafka.network.exchange import complete_exchange
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
@@ -26,7 +25,7 @@ def send_together(way, requests):
     frames = [frame_of(*each, number) for number, each in enumerate(requests)]
     at = 0
     while at < len(frames):
-        answers = serve_burst(way.cluster.services, frames[at:])
+        answers = way.bursts.serve(frames[at:])
         for wire, answer in zip(wires[at:], answers, strict=False):
             complete_exchange(wire, answer)
         if not answers:
@@ -190,4 +189,4 @@ async def test_a_burst_ends_before_a_request_that_is_cut_short(both, version):
     send_together(both.single, [asked])
     for size in range(1, len(frame_of(*asked))):
         frames = [frame_of(*asked), frame_of(*asked)[:size], frame_of(*asked)]
-        assert len(serve_burst(both.single.cluster.services, frames)) == 1
+        assert len(both.single.bursts.serve(frames)) == 1
