@@ -1,6 +1,7 @@
 """What a process has cost so far, from /proc: CPU time of all its threads, resident memory."""
 
 import os
+import time
 from pathlib import Path
 from typing import NamedTuple
 
@@ -23,10 +24,12 @@ class Cpu(NamedTuple):
 
 
 def cpu(pid: int) -> Cpu:
-    """User and system time of a process; the kernel counts in ticks of 10 ms."""
+    """User and system time of a process. The sum is exact, the split counted in ticks of 10 ms."""
     # The command name is in parentheses and may hold anything, so fields count from the last one.
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    return Cpu(int(fields[11]) / _TICKS_PER_S, int(fields[12]) / _TICKS_PER_S)
+    user_s = int(fields[11]) / _TICKS_PER_S
+    clock = ~pid << 3 | 2  # what clock_getcpuclockid(3) returns, which Python does not offer
+    return Cpu(user_s, time.clock_gettime(clock) - user_s)
 
 
 def page_faults(pid: int) -> int:
