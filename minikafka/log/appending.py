@@ -103,15 +103,15 @@ class LogAppender:
             segment.size
             and leader_epoch == segments.last_batch_epoch
             and segments.has_room(max_timestamp, offsets[-1] - 1, size, wall_ms)
-            and len(segment.index) + len(batches) <= segment.index_entries_max
+            and len(segment.index.offsets) + len(batches) <= segment.index_entries_max
         ):
             return None
         for at, batch in enumerate(batches):
             assign_offsets(batch, offsets[at], leader_epoch)
         segment.file.append(batches)
         segment.batches_appended(extents, segments.index_interval_bytes)
-        for base_offset, header in sequenced.items():
-            self._producers.update(header, base_offset)
+        for header in sequenced:
+            self._producers.update(header, header.base_offset)
         segments.last_append = (offsets[-2], segment.size - len(batches[-1]))
         log.log_end_offset = offsets[-1]
         return offsets

@@ -47,12 +47,10 @@ class OffsetIndex:
     def __len__(self) -> int:
         return len(self.offsets)
 
-    def add(self, relative_offset: int, position: int) -> int:
-        """Note that the batch at `position` ends with `relative_offset`; returns how many entries
-        there are now."""
+    def add(self, relative_offset: int, position: int) -> None:
+        """Note that the batch at `position` ends with `relative_offset`."""
         self.offsets.append(relative_offset)
         self.positions.append(position)
-        return len(self.offsets)
 
     def lookup(self, relative_offset: int) -> tuple[int, int]:
         """(relative offset, position) of the last entry not beyond it; (-1, 0) before the first.

@@ -228,21 +228,24 @@ class Segment:
             _, self.first_timestamp, _ = extents[0]
             if self._index is None or self._time_index is None:
                 self.reset_indexes(self.first_timestamp)  # not before: thousands of logs stay empty
-        index, time_index = self.index, self.time_index
-        largest, indexed = self.largest, None
+        index, time_index = self._index, self._time_index
+        if index is None or time_index is None:
+            index, time_index = self.index, self.time_index
+        position, largest, indexed = self.size, self.largest, None
+        due_behind = position - self.bytes_since_index_entry + interval
         for last_offset, max_timestamp, size in extents:
             if max_timestamp > largest.timestamp:
                 largest = self.largest = TimeEntry(max_timestamp, last_offset)
-            if self.bytes_since_index_entry > interval:
+            if position > due_behind:
+                due_behind = position + interval
+                index.add(last_offset - self.base_offset, position)
                 if largest is not indexed:
                     time_index.add(largest.timestamp, largest.offset - self.base_offset)
                     indexed = largest
-                if index.add(last_offset - self.base_offset, self.size) >= self.index_entries_max:
-                    self.last_offset_limit = last_offset
-                self.bytes_since_index_entry = size
-            else:
-                self.bytes_since_index_entry += size
-            self.size += size
+            position += size
+        if indexed and len(index.offsets) >= self.index_entries_max:
+            self.last_offset_limit = self.base_offset + index.offsets[-1]
+        self.size, self.bytes_since_index_entry = position, position - due_behind + interval
         self.indexes_written = False
 
     def truncate(self, offset: int) -> int:

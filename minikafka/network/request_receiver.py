@@ -157,16 +157,17 @@ class RequestReceiver:
     def _serve_burst(self, data: memoryview, start: int, end: int) -> tuple[int, int]:
         """Serve pipelined produces from `start` on together: (position behind them, new end)."""
         queue, limits = self._queue, self._server.limits
-        limit, frames, stop = limits.request_max_bytes, [], start
-        for _ in range(limits.produces_in_flight_max - len(queue)):
-            if (at := stop + PREFIX_BYTES) >= end:
-                break
-            (size,) = unpack_size(data, stop)
+        limit, room = limits.request_max_bytes, limits.produces_in_flight_max - len(queue)
+        frames, position, stop = [], start, start
+        while room > 0 and (at := position + PREFIX_BYTES) < end:
+            (size,) = unpack_size(data, position)
             if size <= 0 or size > limit:
                 break
             if (stop := at + size) > end and stop > (end := self._read_on(data, end, stop)):
                 break
             frames.append(data[at:stop])
+            position = stop
+            room -= 1
         try:
             answers = self._server.serve_burst(frames)
             queue.add_answers(answers)
@@ -175,7 +176,9 @@ class RequestReceiver:
             return end, end
         if stop > end:
             end = self._read_on(data, end, stop)
-        return start + PREFIX_BYTES * len(answers) + sum(map(len, frames[: len(answers)])), end
+        while len(frames) > len(answers):
+            position -= PREFIX_BYTES + len(frames.pop())
+        return position, end
 
     def _read_on(self, data: memoryview, end: int, frame_end: int) -> int:
         """Look for the rest of a frame that the read has cut; returns the new end.

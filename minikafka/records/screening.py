@@ -5,8 +5,7 @@ judge, which corrects headers, recompresses, and knows Kafka's errors and their 
 """
 
 from collections.abc import Iterable
-from functools import cache
-from typing import NamedTuple
+from itertools import product
 
 from minikafka.records.batch import (
     ATTRIBUTES_AT,
@@ -18,7 +17,6 @@ from minikafka.records.batch import (
     TRANSACTIONAL_BIT,
     BatchHeader,
     Extent,
-    read_header,
     unpack_header,
 )
 from minikafka.records.boundaries import known_skeleton, walk_records
@@ -28,31 +26,28 @@ from minikafka.records.rules import ProduceRules
 from minikafka.records.validation import FIRST_VERSION_WITH_ZSTD
 from minikafka.records.varint import MalformedRecordError
 
-
-class Screened(NamedTuple):
-    """What a log must know to append batches without looking at them again."""
-
-    offsets: list[int]
-    """The base offset of each, then the offset behind the last."""
-    extents: list[Extent]
-    size_bytes: int
-    max_timestamp: int
-    sequenced: dict[int, BatchHeader]
-    """Those that concern the producer state, by base offset."""
+Screened = tuple[list[int], list[Extent], int, int, list[BatchHeader]]
+"""What a log must know to append batches: their base offsets followed by the new log end; their
+extents; their total size; their largest timestamp; the headers, with base offsets, of those that
+concern the producer state."""
 
 
-@cache
 def _passing_attributes(
-    topic_codec: int | None, compacted: bool, api_version: int
+    topic_codec: int | None, compacted: bool, knows_zstd: bool
 ) -> frozenset[int]:
     """Of batches that the topic need not recompress, or decompress to see their keys."""
     return frozenset(
         codec | transactional
         for codec in ([Codec.NONE] if compacted else Codec)
         for transactional in (0, TRANSACTIONAL_BIT)
-        if topic_codec in (None, codec)
-        and (codec != Codec.ZSTD or api_version >= FIRST_VERSION_WITH_ZSTD)
+        if topic_codec in (None, codec) and (codec != Codec.ZSTD or knows_zstd)
     )
+
+
+_PASSING = {
+    case: _passing_attributes(*case)
+    for case in product([None, *map(int, Codec)], (False, True), (False, True))
+}
 
 
 def screen(
@@ -64,10 +59,10 @@ def screen(
     """
     if rules.timestamp_type != CREATE_TIME:
         return None
-    passing = _passing_attributes(rules.codec, rules.compacted, api_version)
-    max_bytes = min(rules.max_message_bytes, rules.segment_bytes)
-    earliest, latest = max(1, wall_ms - rules.before_max_ms), wall_ms + rules.after_max_ms
-    offsets, extents, sequenced = [offset], [], {}
+    passing = _PASSING[rules.codec, rules.compacted, api_version >= FIRST_VERSION_WITH_ZSTD]
+    earliest = wall_ms - rules.before_max_ms if wall_ms > rules.before_max_ms else 1
+    latest = wall_ms + rules.after_max_ms
+    offsets, extents, sequenced = [offset], [], []
     size_bytes = newest_ms = skeleton_size = skeleton_count = 0
     for batch in batches:
         size = len(batch)
@@ -85,12 +80,12 @@ def screen(
             _,
             base_sequence,
             count,
-        ) = unpack_header(batch)
+        ) = fields = unpack_header(batch)
         if not (
             base_offset == 0
             and magic == MAGIC
             and attributes in passing
-            and length + LOG_OVERHEAD_BYTES == size <= max_bytes
+            and length + LOG_OVERHEAD_BYTES == size <= rules.max_message_bytes
             and 0 < count == last_offset_delta + 1
             and (producer_id < 0 or base_sequence >= 0)
             and earliest <= first_ms <= max_ms <= latest
@@ -109,13 +104,15 @@ def screen(
             ):
                 return None
         if producer_id >= 0 or attributes & TRANSACTIONAL_BIT:
-            sequenced[offset] = read_header(batch)
+            sequenced.append(tuple.__new__(BatchHeader, (offset, *fields[1:])))
         if max_ms > newest_ms:
             newest_ms = max_ms
         size_bytes += size
         extents.append((offset + last_offset_delta, max_ms, size))
         offsets.append(offset := offset + count)
-    return tuple.__new__(Screened, (offsets, extents, size_bytes, newest_ms, sequenced))
+    if size_bytes > rules.segment_bytes:
+        return None
+    return offsets, extents, size_bytes, newest_ms, sequenced
 
 
 def _records_pass(

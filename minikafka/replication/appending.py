@@ -105,7 +105,10 @@ class RecordAppender:
             return None
         log, wall_ms = partition.log, self._wall_clock.now_ms()
         screened = screen(batches, log.log_end_offset, partition.rules, api_version, wall_ms)
-        if screened is None or not log.producers.are_next(screened.sequenced.values()):
+        if screened is None:
+            return None
+        _, _, _, _, sequenced = screened
+        if sequenced and not log.producers.are_next(sequenced):
             return None
         try:
             offsets = log.append_together(batches, screened, partition.leader_epoch, wall_ms)

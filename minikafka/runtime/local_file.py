@@ -105,7 +105,9 @@ class LocalFile:
         else:
             if len(buffers) > _BUFFERS_PER_WRITE:
                 buffers = (b"".join(buffers),)
-            size = sum(map(len, buffers))
+            size = 0
+            for buffer in buffers:
+                size += len(buffer)
             written = os.pwritev(fd, buffers, position)
         if written != size:
             self._finish_short_write(fd, b"".join(buffers), position, written)

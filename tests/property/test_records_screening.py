@@ -1,12 +1,15 @@
 """Screening passes only batches that validation accepts unchanged, and it passes the usual ones."""
 
+from itertools import product
 from random import Random
 
 import pytest
 
+from minikafka.records import boundaries, screening
 from minikafka.records.batch import HEADER_BYTES, encode_batch, read_header, rewrite_crc
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
+from minikafka.records.layouts import KnownLayouts
 from minikafka.records.rules import ProduceRules
 from minikafka.records.screening import screen
 from minikafka.records.validation import require_one_batch, validate
@@ -51,10 +54,10 @@ def test_what_passes_is_valid_as_it_is(settings):
             one = require_one_batch(memoryview(bytearray(batch)), version)
             stored, header = validate(one, rules, NOW_MS)
             assert stored == batch
-            extent = 5 + header.last_offset_delta, header.max_timestamp, len(batch)
-            assert screened.extents == [extent]
+            end, time_ms, size = 5 + header.record_count, header.max_timestamp, len(batch)
             has_producer = header.producer_id >= 0 or header.is_transactional
-            assert screened.sequenced == ({5: header} if has_producer else {})
+            sequenced = [header._replace(base_offset=5)] if has_producer else []
+            assert screened == ([5, end], [(end - 1, time_ms, size)], size, time_ms, sequenced)
             passed += 1
     assert passed > 100 or "timestamp_type" in settings
 
@@ -68,5 +71,57 @@ def test_a_batch_without_records_does_not_pass():
 @pytest.mark.parametrize("codec", Codec)
 def test_usual_batches_pass_unless_a_damaged_one_is_among_them(codec):
     good = memoryview(build_batch([(NOW_MS + n, None, b"v", ()) for n in range(20)], codec=codec))
-    assert screen([good, good], 0, ProduceRules(), 7, NOW_MS).offsets == [0, 20, 40]
+    assert screen([good, good], 0, ProduceRules(), 7, NOW_MS)[0] == [0, 20, 40]
     assert screen([good, good[:-1], good], 0, ProduceRules(), 7, NOW_MS) is None
+
+
+def uniform_batch(key, headers=(), step_ms=0, fill=b"v"):
+    """Records of one size; without keys, two such runs."""
+    values = [fill * 70] * 9 + [fill * 3] * 9
+    if key:
+        values = values[:9]
+    return build_batch([(NOW_MS + n * step_ms, key, v, headers) for n, v in enumerate(values)])
+
+
+def passes(*batches, **settings):
+    return screen(map(memoryview, batches), 0, ProduceRules(**settings), 7, NOW_MS) is not None
+
+
+@pytest.fixture
+def no_layouts(monkeypatch):
+    monkeypatch.setattr(boundaries, "_known", KnownLayouts())
+
+
+LAYOUTS = [(None, ()), (b"key", ()), (b"k", (("name", b"content"),))]
+
+
+@pytest.mark.parametrize("step_ms", [0, 1])
+@pytest.mark.parametrize(("key", "headers"), LAYOUTS)
+def test_records_of_a_known_layout_are_not_walked(key, headers, step_ms, no_layouts, monkeypatch):
+    assert passes(*[uniform_batch(key, headers, step_ms)] * 2)
+    monkeypatch.delattr(screening, "walk_records")
+    assert passes(uniform_batch(key, headers, fill=b"w"))
+
+
+@pytest.mark.parametrize(("key", "headers"), LAYOUTS)
+def test_a_skeleton_overlooks_no_wrong_bit(key, headers, no_layouts):
+    good = uniform_batch(key, headers)
+    for at, bit in product(range(len(good)), range(8)):
+        batch = bytearray(good)
+        batch[at] ^= 1 << bit
+        rewrite_crc(batch)
+        boundaries._known.clear()
+        when_walked = passes(batch)
+        boundaries._known.clear()
+        assert passes(good, good)
+        assert passes(good, batch) == when_walked, (at, bit)
+
+
+def test_a_skeleton_holds_for_its_size_count_and_topic_only(no_layouts):
+    good = uniform_batch(None)
+    header, body = read_header(good), good[HEADER_BYTES:]
+    assert passes(good, good)
+    assert not passes(good, compacted=True)
+    assert not passes(good, encode_batch(header, body + b"\0"))
+    fewer = header._replace(record_count=17, last_offset_delta=16)
+    assert not passes(good, encode_batch(fewer, body))

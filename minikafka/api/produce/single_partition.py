@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from copy import copy
 from functools import partial
-from itertools import pairwise
+from itertools import repeat
 from struct import Struct
 from struct import error as StructError
 
@@ -132,18 +132,20 @@ class ProduceTemplate:
         try:
             offsets = appender.append_together(partition, batches, acks, self.version)
         except KafkaError as error:
-            return [self._answer(each, error) for each in correlation_ids]
+            return list(map(self._answer, correlation_ids, repeat(error)))
         if offsets is None:
             return list(map(self.serve, correlation_ids, batches))
         start = partition.log.log_start_offset
-        if not partition.is_acknowledged(offsets[-1], acks):
-            results = [make_appended((base, -1, start, end)) for base, end in pairwise(offsets)]
-            return list(map(self._answer, correlation_ids, results))
+        is_acknowledged = partition.is_acknowledged(offsets[-1], acks)
         pack, size, head, tail = self._pack, self._size, self._head, self._tail
-        return [
-            pack(size, each, head, offsets[at], -1, start, tail)
-            for at, each in enumerate(correlation_ids)
-        ]
+        answers: list[Answer] = []
+        for at, correlation_id in enumerate(correlation_ids):
+            if is_acknowledged:
+                answers.append(pack(size, correlation_id, head, offsets[at], -1, start, tail))
+            else:
+                appended = make_appended((offsets[at], -1, start, offsets[at + 1]))
+                answers.append(self._answer(correlation_id, appended))
+        return answers
 
     def _answer(self, correlation_id: int, result: Appended | KafkaError) -> Answer:
         """The response to an append, or what will give it."""

@@ -2,6 +2,7 @@
 
 import asyncio
 from errno import ENOSPC
+from itertools import product
 from pathlib import Path
 from random import Random
 
@@ -10,6 +11,7 @@ from unit.api.both_ways import NOW_MS, Wire, frame_of
 from unit.api.test_fetch_both_ways import request as fetch_request
 from unit.api.test_produce_both_ways import ORDERS, Coordinator, answer_of, request
 
+from minikafka.api.produce.burst import ProduceBursts
 from minikafka.metadata.replay import replay_record
 from minikafka.network.exchange import complete_exchange
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
@@ -190,3 +192,50 @@ async def test_a_burst_ends_before_a_request_that_is_cut_short(both, version):
     for size in range(1, len(frame_of(*asked))):
         frames = [frame_of(*asked), frame_of(*asked)[:size], frame_of(*asked)]
         assert len(both.single.bursts.serve(frames)) == 1
+
+
+@pytest.mark.parametrize("version", [7, 12, 13])
+async def test_a_request_that_differs_in_one_bit_is_not_taken_for_the_one_before(both, version):
+    asked = request(version), version, "x"
+    send_together(both.single, [asked])
+    templates = both.single.cluster.services.request_templates
+    for at, bit in product(range(len(frame_of(*asked))), range(8)):
+        second, alone = frame_of(*asked), frame_of(*asked)
+        second[at] ^= 1 << bit
+        alone[at] ^= 1 << bit
+        served = len(both.single.bursts.serve([frame_of(*asked), second]))
+        templates.by_head.clear()
+        assert served == 1 + len(ProduceBursts(templates).serve([alone])), (at, bit)
+
+
+@pytest.mark.parametrize("tags_at", [-1, -2, -3])
+async def test_tagged_fields_are_left_to_the_decoder(both, tags_at):
+    send_together(both.single, [asked := (request(12), 12, "x")])
+    frames = [frame_of(*asked), frame_of(*asked)]
+    frames[1][tags_at] = 1
+    assert len(both.single.bursts.serve(frames)) == 1
+
+
+async def test_heads_of_different_lengths_in_one_burst(both):
+    requests = [(request(12, transactional_id="t" * n), 12, "x" * (5 - n)) for n in (1, 2)]
+    requests += [(request(12), 12, client_id) for client_id in ("x", "longer", None, "x")]
+    wires = send_together(both.single, requests * 3)
+    assert [answer_of(wire.response).base_offset for wire in wires] == list(range(18))
+
+
+async def test_bursts_go_on_after_a_head_that_is_longer_than_the_next_request(both, writes):
+    send_together(both.single, [(request(12), 12, "x" * 400)] * 3)
+    send_together(both.single, [(request(12), 12, "x")] * 5)
+    assert writes[-1] == 4
+
+
+async def test_heads_that_are_long_or_of_a_retired_partition_are_not_kept(both):
+    heads = both.single.cluster.services.request_templates.by_head
+    for client_id in ("x", "x" * 30_000):
+        send_together(both.single, [(request(12), 12, client_id)] * 3)
+    assert len(heads) == 1
+    replicas = both.single.cluster.replicas
+    replicas.partitions.pop(("orders", 1)).retire()
+    assert both.single.bursts.serve([frame_of(request(12), 12, "x")]) == []
+    replicas.on_retired()
+    assert not heads

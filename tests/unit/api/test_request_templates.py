@@ -11,6 +11,8 @@ def test_requests_that_never_come_again_do_not_pile_up() -> None:
     templates = RequestTemplates()
     for number in range(40_000):
         templates.remember((9, b"%d" % number), number)
+        templates.remember_head(number, number)
+    assert len(templates.by_head) <= 1 << 14
     assert len(templates) <= 1 << 14
     assert templates.get((9, b"39999")) == 39_999
 
