@@ -207,7 +207,10 @@ class Disk(Protocol):
         ...
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories, off the loop: a large one takes its time."""
+        """Remove files and whole directories, off the loop: a large one takes its time.
+
+        It begins when earlier flushes have ended. Later ones do not wait for it.
+        """
         ...
 
     def free_space(self, path: str) -> int:

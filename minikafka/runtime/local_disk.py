@@ -1,8 +1,8 @@
 """`Disk` on the file system of this machine (POSIX).
 
 Everything is a plain system call on the loop's thread except what waits for the platter: fsync and
-atomic replacement go to one thread that the disk owns (started on first use). A host whose flushes
-must not queue behind others' takes a `LocalDisk` of its own.
+atomic replacement go to one thread that the disk owns, removal to another (each started on first
+use). A host whose flushes must not queue behind others' takes a `LocalDisk` of its own.
 """
 
 import asyncio
@@ -40,8 +40,28 @@ class LocalLock:
             self._fd = -1
 
 
+class _Thread:
+    """Does blocking work in the order of the calls; started by the first."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._executor: Executor | None = None
+
+    async def run(self, work: Callable[..., None], *arguments: object) -> None:
+        if self._executor is None:
+            from concurrent.futures import ThreadPoolExecutor  # costs start-up time
+
+            self._executor = ThreadPoolExecutor(1, thread_name_prefix=self._name)
+        await asyncio.get_running_loop().run_in_executor(self._executor, work, *arguments)
+
+    def close(self) -> None:
+        if self._executor is not None:
+            self._executor.shutdown(wait=True)
+            self._executor = None
+
+
 class LocalDisk:
-    """`Disk` by `os`; see the module. `name` names its thread.
+    """`Disk` by `os`; see the module. `name` names its threads.
 
     At most `open_files_max` descriptors are kept (default: half of what the process may have).
     A disk that is not `durable` skips every fsync: for data that need not outlive the machine.
@@ -53,12 +73,12 @@ class LocalDisk:
         if open_files_max is None:
             # Half of what the process may have; sockets want descriptors as well.
             open_files_max = max(64, min(getrlimit(RLIMIT_NOFILE)[0], 1 << 20) // 2)
-        self._name = name
         self._durable = durable
         self._sync_in_thread: InThread = self.in_thread if durable else lambda *_: yield_to_loop()
         self._open_files = OpenFiles(open_files_max, self._sync_in_thread)
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
-        self._executor: Executor | None = None
+        self._flusher = _Thread(f"minikafka-{name}")
+        self._remover = _Thread(f"minikafka-{name}-removal")
         self._replacing = ThreadLock()
 
     # -- files ----------------------------------------------------------------------------------
@@ -181,24 +201,18 @@ class LocalDisk:
             _sync_paths(tuple(paths))
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories in the disk's thread."""
-        await self.in_thread(remove_paths, tuple(paths))
+        """Remove files and whole directories: after earlier flushes, and beside later ones."""
+        await self._flusher.run(lambda: None)
+        await self._remover.run(remove_paths, tuple(paths))
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
-        """Run blocking `work` in the disk's one thread, in the order of the calls."""
-        if self._executor is None:
-            from concurrent.futures import (
-                ThreadPoolExecutor,
-            )  # costs start-up time, not always used
-
-            self._executor = ThreadPoolExecutor(1, thread_name_prefix=f"minikafka-{self._name}")
-        await asyncio.get_running_loop().run_in_executor(self._executor, work, *arguments)
+        """Run blocking `work` in the thread that flushes, in the order of the calls."""
+        await self._flusher.run(work, *arguments)
 
     def close(self) -> None:
-        """Wait for the work handed to the thread and end it."""
-        if self._executor is not None:
-            self._executor.shutdown(wait=True)
-            self._executor = None
+        """Wait for the work handed to the threads and end them."""
+        self._flusher.close()
+        self._remover.close()
 
 
 def _status(name: str, result: os.stat_result) -> FileStatus:

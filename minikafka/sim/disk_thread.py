@@ -1,4 +1,4 @@
-"""The one thread of a disk, played by timers of the running loop.
+"""A thread of a disk, played by timers of the running loop.
 
 A job is an iterator of the seconds that pass until its next step. Whoever awaits it may be
 cancelled; the job goes on, as work in a thread does.

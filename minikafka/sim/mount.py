@@ -1,7 +1,7 @@
 """A simulated disk as one process sees it: `runtime.disk.Disk`, without a file system.
 
-Awaited work is done one piece after the other, as by the one thread of the real disk, in steps
-between which a crash may fall.
+Awaited work is done as by the real disk's two threads, one for flushes and one for removals, in
+steps between which a crash may fall.
 """
 
 import errno
@@ -21,7 +21,7 @@ from minikafka.sim.names import os_error
 class Mount:
     """A `Disk`; see the module. Dead after the disk's next crash."""
 
-    __slots__ = ("_begin", "_disk", "_jobs", "_life", "_require_life", "_thread")
+    __slots__ = ("_begin", "_disk", "_jobs", "_life", "_remover", "_require_life", "_thread")
 
     def __init__(self, disk: SimDevice) -> None:
         self._disk = disk
@@ -29,6 +29,7 @@ class Mount:
         self._begin = partial(disk.begin, disk.life)
         self._require_life = partial(disk.require_life, disk.life)
         self._thread = DiskThread(self._require_life)
+        self._remover = DiskThread(self._require_life)
         self._jobs = DiskJobs(disk, self)
 
     # -- files ------------------------------------------------------------------------------------
@@ -83,13 +84,15 @@ class Mount:
         self._thread.run_now(self._jobs.sync_paths(tuple(paths)), self._disk.stall)
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories."""
-        await self._thread.run(self._jobs.remove(tuple(paths)))
+        """Remove files and whole directories: after earlier flushes, and beside later ones."""
+        await self._thread.run(iter(()))
+        await self._remover.run(self._jobs.remove(tuple(paths)))
 
     def close(self) -> None:
         """Do the work already handed over."""
         if self._life == self._disk.life:
             self._thread.finish(self._disk.stall)
+            self._remover.finish(self._disk.stall)
 
     # -- names ------------------------------------------------------------------------------------
 

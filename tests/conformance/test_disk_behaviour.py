@@ -275,6 +275,14 @@ async def test_removing_takes_trees_and_forgives_what_is_gone(place: Place) -> N
     assert disk.listdir(root) == []
 
 
+async def test_a_removal_follows_the_work_that_was_asked_for_before(place: Place) -> None:
+    disk, paths = place.disk, [f"{place.root}/{number}" for number in range(20)]
+    await asyncio.gather(
+        *(disk.replace_atomically(path, b"x") for path in paths), disk.remove(paths[-1:])
+    )
+    assert disk.listdir(place.root) == sorted(map(str, range(19)))
+
+
 async def test_a_cancelled_caller_does_not_stop_the_work(place: Place) -> None:
     disk, path = place.disk, f"{place.root}/a"
     replacing = asyncio.ensure_future(disk.replace_atomically(path, b"whole"))

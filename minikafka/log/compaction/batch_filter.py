@@ -8,11 +8,11 @@ tombstones may go, and the timestamps are written relative to that (KIP-534).
 """
 
 import itertools
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 
 from minikafka.log.compaction.batch_reader import records_of
 from minikafka.log.compaction.offset_map import LiveOffsets, OffsetMap
-from minikafka.log.compaction.record_positions import record_bounds, record_offsets
+from minikafka.log.compaction.record_positions import RECORDS_PER_STEP, record_bounds, record_offsets
 from minikafka.records.batch import (
     CONTROL_BIT,
     DELETE_HORIZON_BIT,
@@ -25,12 +25,13 @@ from minikafka.records.batch import (
 from minikafka.records.compression import compress
 from minikafka.records.varint import int64, read_varint, read_varlong, varint
 
-CANDIDATES_PER_STEP = 40
+CANDIDATES_PER_STEP = 100
+_INDEXES = tuple(range(RECORDS_PER_STEP))  # a range would make each number anew
 
 Run = tuple[int, int]
 """(start, stop) of consecutive records in a decompressed body."""
-Candidate = tuple[int, int, int]
-"""(offset, start, stop) of one record."""
+Candidates = tuple[int, Sequence[int], list[int]]
+"""Of consecutive records: the first offset, their `record_bounds`, the indexes of those meant."""
 Retained = tuple[int, bytes]
 """(largest timestamp, bytes) of what stays of a batch."""
 
@@ -72,15 +73,14 @@ def filter_batch(
     return timestamp, replace_records(header, body, found.kept_count, timestamp, new_horizon_ms)
 
 
-def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[list[Candidate]]:
+def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[Candidates]:
     """The records from `at` on that may be the newest of their keys, a step at a time."""
-    while left:
+    while left and not live.are_superseded(left[0], left[-1]):
         bounds = record_bounds(data, at, len(left))
         count = len(bounds) - 1
-        indexes = list(itertools.compress(range(count), live.candidates(left[:count])))
+        indexes = list(itertools.compress(_INDEXES, live.candidates(left[:count])))
         for first in range(0, len(indexes) or 1, CANDIDATES_PER_STEP):
-            step = indexes[first : first + CANDIDATES_PER_STEP]
-            yield [(left[index], bounds[index], bounds[index + 1]) for index in step]
+            yield left[0], bounds, indexes[first : first + CANDIDATES_PER_STEP]
         at, left = bounds[-1], left[count:]
 
 
@@ -107,16 +107,17 @@ class RecordFilter:
         self.has_tombstone = False
         self._base_timestamp = header.base_timestamp
 
-    def keep(self, records: list[Candidate], offsets: OffsetMap, *, keep_tombstones: bool) -> None:
+    def keep(self, records: Candidates, offsets: OffsetMap, *, keep_tombstones: bool) -> None:
         """Look at the next records.
 
         One stays if it has a key, is the newest of that key, and has a value or `keep_tombstones`.
         Raises MalformedRecordError, IndexError.
         """
-        data, latest, max_timestamp = self._data, offsets.latest, self.max_timestamp
-        run_start = run_stop = 0
-        for offset, start, stop in records:
-            at = start
+        data, latest, runs = self._data, offsets.latest, self.runs
+        first_offset, bounds, indexes = records
+        deltas, following = [], -1
+        for index in indexes:
+            at = start = bounds[index]
             while data[at] >= 0x80:  # the length
                 at += 1
             at += 2
@@ -132,22 +133,20 @@ class RecordFilter:
                 continue
             length, at = (byte >> 1, at + 2) if byte < 0x80 else read_varint(data, at + 1)
             is_tombstone = data[at + length] & 1
-            if (is_tombstone and not keep_tombstones) or offset < latest(data[at : at + length]):
+            if first_offset + index < latest(data[at : at + length]):
                 continue
-            self.kept_count += 1
             if is_tombstone:
+                if not keep_tombstones:
+                    continue
                 self.has_tombstone = True
-            max_timestamp = max(max_timestamp, self._base_timestamp + delta)
-            if start != run_stop:
-                self._end_run(run_start, run_stop)
-                run_start = start
-            run_stop = stop
-        self._end_run(run_start, run_stop)
-        self.max_timestamp = max_timestamp
-
-    def _end_run(self, start: int, stop: int) -> None:
-        if stop > start:
-            self.runs.append((start, stop))
+            deltas.append(delta)
+            if index == following:
+                start, _ = runs.pop()
+            following = index + 1
+            runs.append((start, bounds[following]))
+        if deltas:
+            self.kept_count += len(deltas)
+            self.max_timestamp = max(self.max_timestamp, self._base_timestamp + max(deltas))
 
 
 def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int) -> bytes:

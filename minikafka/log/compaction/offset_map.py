@@ -14,8 +14,9 @@ one, hundreds by one call, and when that is full its entries are spread over man
 
 from _blake2 import blake2b
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from itertools import chain, islice
-from struct import Struct, unpack_from
+from struct import Struct
 
 from minikafka.log.compaction.record_positions import RECORD_BYTES, like_records
 from minikafka.records.varint import MalformedRecordError, read_varint
@@ -73,8 +74,7 @@ class OffsetMap:
             like = like_records(data, at, len(offsets))
             if like is not None and 0 <= like.key_length < _DIGEST_BYTES:
                 count, size, key_end, key_length = like
-                layout = f"{key_end - key_length}x{key_length}s{size - key_end}x"
-                keys = unpack_from(layout * count, data, at)
+                keys = _key_layout(count, size, key_end, key_length).unpack_from(data, at)
                 self._recent.update(zip(keys, offsets, strict=False))
                 at += count * size
             else:
@@ -140,6 +140,12 @@ class OffsetMap:
         for entries in (self._recent, *self._shards):
             entries.clear()
             yield
+
+
+@lru_cache(maxsize=32)
+def _key_layout(count: int, size: int, key_end: int, key_length: int) -> Struct:
+    """Cuts the keys out of `LikeRecords`."""
+    return Struct(f"{key_end - key_length}x{key_length}s{size - key_end}x" * count)
 
 
 def _find_key(data: bytes, at: int) -> tuple[int, int, int]:

@@ -1,8 +1,10 @@
 """The disk of production: appends, regions that outlive their file, descriptors, replacement."""
 
+import asyncio
 import errno
 import os
 import resource
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -190,6 +192,29 @@ async def test_removal_takes_trees_and_passes_over_what_is_gone(
     await disk.remove([f"{tmp_path}/tree", f"{tmp_path}/gone", f"{tmp_path}/file"])
     assert disk.listdir(str(tmp_path)) == ["elsewhere"]
     assert disk.listdir(f"{tmp_path}/elsewhere") == ["kept"]
+
+
+async def test_a_flush_does_not_wait_for_a_removal(
+    disk: LocalDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "large").write_bytes(b"x")
+    loop, unlink = asyncio.get_running_loop(), os.unlink
+    has_begun, may_end = asyncio.Event(), threading.Event()
+
+    def slow_unlink(path: str) -> None:
+        loop.call_soon_threadsafe(has_begun.set)
+        may_end.wait(30)
+        unlink(path)
+
+    monkeypatch.setattr(os, "unlink", slow_unlink)
+    removal = asyncio.ensure_future(disk.remove([f"{tmp_path}/large"]))
+    await has_begun.wait()
+    await disk.replace_atomically(f"{tmp_path}/checkpoint", b"1")
+    names_meanwhile = disk.listdir(str(tmp_path))
+    may_end.set()
+    await removal
+    assert names_meanwhile == ["checkpoint", "large"]
+    assert disk.listdir(str(tmp_path)) == ["checkpoint"]
 
 
 async def test_many_paths_are_made_durable_and_missing_ones_passed_over(
