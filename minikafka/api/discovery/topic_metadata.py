@@ -1,7 +1,8 @@
 """What Metadata says of each topic, encoded once and kept until the topic or a broker changes.
 
-Every client asks again and again, and describing 10,000 partitions takes a tenth of a second
-(`python -m bench.storage --only wide-requests`).
+Every client asks again and again, and describing 10,000 partitions one by one takes a tenth of a
+second (`python -m bench.storage --only wide-requests`). But most differ only in their index from
+another one, whose bytes then serve for them, too.
 """
 
 from __future__ import annotations
@@ -22,8 +23,11 @@ from minikafka.protocol.messages.metadata import (
 from minikafka.protocol.types import EncodedArray
 
 _VERSION_OF_LISTENER_ERRORS = 6
-_PARTITIONS_PER_STEP = 200
-"""About 2 ms."""
+_WORK_PER_STEP = 800
+"""About 1 ms, counted in partitions that are like another one."""
+_WORK_OF_ENCODING = 8
+_INDEX = slice(2, 6)
+"""Where an encoded partition has its index, in every version."""
 _MAX_VARIANTS = 8
 
 
@@ -68,16 +72,25 @@ class TopicMetadata:
 
         It ends early if a broker has changed meanwhile.
         """
-        count = 0
+        work = 0
+        alike: dict[tuple[int, ...], tuple[PartitionImage, bytes, bytes]] = {}
         for current in topics:
             if self._is_known(current):
                 continue
             topic, partitions = current.copy(), EncodedArray()
             for index, partition in sorted(topic.partitions.items()):
-                described = _partition(self._context, index, partition, self.view)
-                self._encode_partition(described, partitions.append)
-                count += 1
-                if not count % _PARTITIONS_PER_STEP:
+                like = alike.get(key := (partition.partition_epoch, *partition.replicas))
+                if like is not None and like[0] == partition:
+                    partitions.append(like[1] + index.to_bytes(4) + like[2])
+                    work += 1
+                else:
+                    described = _partition(self._context, index, partition, self.view)
+                    self._encode_partition(described, partitions.append)
+                    data = partitions[-1]
+                    alike[key] = partition, data[: _INDEX.start], data[_INDEX.stop :]
+                    work += _WORK_OF_ENCODING
+                if work >= _WORK_PER_STEP:
+                    work = 0
                     yield True
                     if self.view.fingerprint() != self._variant[2]:
                         return

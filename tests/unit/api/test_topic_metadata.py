@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
@@ -31,12 +33,34 @@ async def test_every_change_is_seen(cluster):
     assert len(cluster.services.encoded_topics) == 8
 
 
+@pytest.mark.parametrize("version", range(1, 14))
+async def test_partitions_with_the_same_replicas_keep_their_own_index_and_state(cluster, version):
+    for broker_id in (2, 3):
+        cluster.add_broker(broker_id, f"PLAINTEXT://b{broker_id}:9092")
+    topic_id = cluster.add_topic("orders", 300, replicas=(2, 3))
+    expected = [(0, index, 2, [2, 3]) for index in range(300)]
+    for index, code, leader, isr in [
+        (5, 0, 3, [2, 3]),
+        (6, 0, 3, [3]),
+        (7, 5, -1, [3]),
+        (299, 5, -1, [3]),
+    ]:
+        cluster.replay(
+            PartitionChangeRecord(topic_id=topic_id, partition_id=index, leader=leader, isr=isr)
+        )
+        expected[index] = code, index, leader, isr
+    assert [
+        (each.error_code, each.partition_index, each.leader_id, each.isr_nodes)
+        for each in await partitions(cluster, version)
+    ] == expected
+
+
 async def test_others_get_turns_and_the_response_is_of_the_last_one(cluster):
     cluster.add_broker(2, "PLAINTEXT://b2:9092")
-    cluster.add_topic("orders", 1000, replicas=(2,))
+    cluster.add_topic("orders", 10_000, replicas=(2,))
     asking = asyncio.ensure_future(partitions(cluster))
     for _ in range(3):
         await asyncio.sleep(0)
     assert not asking.done()
     cluster.replay(UnregisterBrokerRecord(broker_id=2, broker_epoch=cluster.image.brokers[2].epoch))
-    assert [partition.leader_id for partition in await asking] == [-1] * 1000
+    assert [partition.leader_id for partition in await asking] == [-1] * 10_000
