@@ -7,7 +7,7 @@ ValueError with the reason.
 """
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from itertools import pairwise
 from uuid import UUID
 
@@ -27,13 +27,13 @@ _NODE_ID_KEYS = {"0": "broker.id", "1": "node.id"}
 _UUID_TEXT_LENGTH = 22
 
 
-def encode_offsets(offsets: Mapping[TopicPartition, int]) -> bytes:
-    """The four `*-offset-checkpoint` files: `topic partition offset` a line."""
-    return _encode_lines(f"{topic} {index} {offset}" for (topic, index), offset in offsets.items())
+def offsets_template(partitions: Iterable[TopicPartition]) -> bytes:
+    """The four `*-offset-checkpoint` files: `topic partition offset` a line, offsets as `%d`."""
+    return _encode_lines(f"{topic.replace('%', '%%')} {index} %d" for topic, index in partitions)
 
 
 def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
-    """What `encode_offsets` wrote, or Kafka."""
+    """The entries of such a file, ours or Kafka's."""
     offsets = {}
     for topic, index, offset in _decode_lines(data, 3):
         offsets[topic, int(index)] = int(offset)

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Mapping
 
-from minikafka.log.checkpoints import TopicPartition, decode_offsets, encode_offsets
+from minikafka.log.checkpoints import TopicPartition, decode_offsets, offsets_template
 from minikafka.runtime.disk import Disk
 
 _LOG = logging.getLogger("minikafka.log")
@@ -28,15 +28,23 @@ class OffsetCheckpoint:
         except ValueError as fault:
             _LOG.error("%s: damaged (%s), going on without it", self._path, fault)
         self.durable = dict(self.offsets)
+        self._partitions: list[TopicPartition] = []
+        self._template = offsets_template(self._partitions)
 
     async def write(self, offsets: Mapping[TopicPartition, int]) -> None:
         """Put these into the file, durably."""
         written = dict(offsets)
         self.offsets = dict(written)
-        await self._disk.replace_atomically(self._path, encode_offsets(written))
+        await self._disk.replace_atomically(self._path, self._encode(written))
         self.durable = written
-        if written.keys() - self.offsets.keys():  # `forget` came meanwhile
-            await self.write(self.offsets)
+        if written != self.offsets and written.keys() - self.offsets.keys():
+            await self.write(self.offsets)  # `forget` came meanwhile
+
+    def _encode(self, offsets: Mapping[TopicPartition, int]) -> bytes:
+        """The names are most of the work, and mostly those of the last time."""
+        if (partitions := list(offsets)) != self._partitions:
+            self._partitions, self._template = partitions, offsets_template(partitions)
+        return self._template % tuple(offsets.values())
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
         """Whether the file names a higher offset for a partition."""
@@ -55,5 +63,5 @@ class OffsetCheckpoint:
         """The same, also after a crash: a new log of that name is to be made."""
         self.forget(partition)
         if self.durable.get(partition, 0):
-            self._disk.replace_atomically_now(self._path, encode_offsets(self.offsets))
+            self._disk.replace_atomically_now(self._path, self._encode(self.offsets))
             self.durable = dict(self.offsets)

@@ -12,7 +12,7 @@ see `full_directories`.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 from uuid import UUID
 
@@ -145,10 +145,10 @@ class ReplicaManager:
         """The partitions of compacted topics."""
         return [self._by_name[key] for key in self._configs.compacted() if key in self._by_name]
 
-    def high_watermarks(self, directory: LogDirectory) -> dict[tuple[str, int], int]:
-        """What the checkpoint of `directory` should say."""
-        logs = directory.logs
-        return {key: each.high_watermark for key, each in self._by_name.items() if key in logs}
+    def high_watermarks(self, keys: Iterable[tuple[str, int]]) -> dict[tuple[str, int], int]:
+        """Of those (topic, index) that have a replica here."""
+        find = self._by_name.get
+        return {key: each.high_watermark for key in keys if (each := find(key)) is not None}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Take what may change of the broker's settings while it runs: throttles, fetchers, how
@@ -343,7 +343,7 @@ class ReplicaManager:
                 await directory.close(
                     clean=True,
                     broker_epoch=broker_epoch,
-                    high_watermarks=self.high_watermarks(directory),
+                    high_watermarks=self.high_watermarks(directory.logs),
                 )
             except OSError as error:
                 logger.error("log directory %s was not closed cleanly: %s", directory.path, error)

@@ -12,7 +12,11 @@ from collections.abc import Generator, Iterator, Sequence
 
 from minikafka.log.compaction.batch_reader import records_of
 from minikafka.log.compaction.offset_map import LiveOffsets, OffsetMap
-from minikafka.log.compaction.record_positions import RECORDS_PER_STEP, record_bounds, record_offsets
+from minikafka.log.compaction.record_positions import (
+    RECORDS_PER_STEP,
+    record_bounds,
+    record_offsets,
+)
 from minikafka.records.batch import (
     CONTROL_BIT,
     DELETE_HORIZON_BIT,

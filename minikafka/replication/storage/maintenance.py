@@ -14,13 +14,14 @@ from minikafka.log.errors import CorruptLogError
 from minikafka.replication.purgatory import Purgatory
 from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.clock import AgeClock, WallClock
-from minikafka.runtime.tasks import Scope
+from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.replicas")
 
 # An interval of Kafka that has no setting.
 PURGE_CHECK_MS = 1_000
+PARTITIONS_PER_STEP = 2_000
 
 
 class Maintenance:
@@ -101,7 +102,12 @@ class Maintenance:
             partition.log.producers.expire(wall_ms)
 
     async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
-        await directory.checkpoints.write_high_watermarks(self._replicas.high_watermarks(directory))
+        keys, step = list(directory.logs), PARTITIONS_PER_STEP
+        offsets = self._replicas.high_watermarks(keys[:step])
+        for at in range(step, len(keys), step):
+            await yield_to_loop()
+            offsets |= self._replicas.high_watermarks(keys[at : at + step])
+        await directory.checkpoints.write_high_watermarks(offsets)
 
     async def _purge(self, directory: LogDirectory) -> None:
         await directory.purge(self._wall_clock.now_ms())

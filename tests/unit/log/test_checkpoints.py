@@ -11,10 +11,10 @@ TOPIC_ID = UUID(bytes=bytes(range(16)))
 
 def test_offset_checkpoint_grammar() -> None:
     offsets = {("g-compact", 0): 41, ("a.b_c", 12): 0}
-    data = checkpoints.encode_offsets(offsets)
+    data = checkpoints.offsets_template(offsets) % (41, 0)
     assert data == b"0\n2\ng-compact 0 41\na.b_c 12 0\n"
     assert checkpoints.decode_offsets(data) == offsets
-    assert checkpoints.encode_offsets({}) == b"0\n0\n"
+    assert checkpoints.offsets_template([]) == b"0\n0\n"
     assert checkpoints.decode_offsets(b"0\n0\n") == {}
     assert checkpoints.decode_offsets(b"") == {}
 

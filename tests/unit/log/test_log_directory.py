@@ -136,6 +136,22 @@ async def test_checkpoints_written_while_running_serve_the_next_recovery(tmp_pat
     await again.close(clean=False)
 
 
+async def test_a_checkpoint_follows_its_partitions_and_their_order(tmp_path: Path) -> None:
+    formatted(tmp_path)
+    directory = opened(tmp_path)
+    first, second, third = ("t", 0), ("t", 1), ("100%d", 0)
+    for offsets in (
+        {first: 1, second: 2},
+        {first: 3, second: 2**63 - 1},
+        {second: 5, first: 4},
+        {second: 5, third: 6},
+        {},
+    ):
+        await directory.checkpoints.write_high_watermarks(offsets)
+        assert decode_offsets((tmp_path / "replication-offset-checkpoint").read_bytes()) == offsets
+    await directory.close(clean=False)
+
+
 async def test_a_checkpoint_written_meanwhile_does_not_outbid_a_truncation(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)

@@ -13,6 +13,7 @@ from unit.log.making import batch
 
 from minikafka.log.checkpoints import decode_offsets
 from minikafka.records.batch import read_header
+from minikafka.replication.storage import maintenance
 from minikafka.replication.storage.maintenance import Maintenance
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
@@ -127,6 +128,19 @@ async def test_checkpoints_are_written(aging: Aging) -> None:
     assert offsets(root / "recovery-point-offset-checkpoint") == {("orders", 0): 5}
 
 
+@pytest.mark.parametrize("count", [1, 4, 5])
+async def test_high_watermarks_are_collected_in_steps(
+    aging: Aging, count: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(maintenance, "PARTITIONS_PER_STEP", 2)
+    for number in range(1, count + 1):
+        aging.broker.create(f"t{number}")
+        aging.append(f"t{number}", count=number)
+    await aging.pass_by(6_000)
+    written = offsets(aging.broker.paths[0] / "replication-offset-checkpoint")
+    assert written == {(f"t{number}", 0): number for number in range(1, count + 1)}
+
+
 def offsets(path: Path) -> dict[tuple[str, int], int]:
     return decode_offsets(path.read_bytes())
 
@@ -166,8 +180,9 @@ async def test_a_fault_of_ours_does_not_end_the_work(
     partition = aging.append("orders")
     partition.high_watermark = None  # our fault
     await aging.pass_by(301_000)
-    (fault,) = [record for record in caplog.records if record.levelno == logging.ERROR]
-    assert fault.getMessage() == "retention failed"
+    faults = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
+    assert faults.count("retention failed") == 1
     partition.high_watermark = 1
     await aging.pass_by(301_000)
+    assert offsets(aging.broker.paths[0] / "replication-offset-checkpoint") == {("orders", 0): 1}
     assert partition.log.log_start_offset == 1
