@@ -94,6 +94,18 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
 
 
 @contextmanager
+def for_request(request_bytes: int, answer_bytes: int) -> Iterator[Floor]:
+    """Answers each request of this size with so many bytes from memory."""
+    answer = (answer_bytes - 4).to_bytes(4).ljust(answer_bytes, b"\0")
+
+    def serve(connection: socket.socket, frames: memoryview) -> None:
+        connection.sendall(answer * (len(frames) // request_bytes))
+
+    with _running(request_bytes, serve) as floor:
+        yield floor
+
+
+@contextmanager
 def _running(frame_bytes: int, serve: Serve) -> Iterator[Floor]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         process = get_context("fork").Process(target=_loop, args=(listener, frame_bytes, serve))

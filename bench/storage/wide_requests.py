@@ -3,10 +3,13 @@
 import select
 import statistics
 import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
 
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, fetch_request, framed
 
+from bench import floor
 from bench.scenario import Figure, Figures, Scenario, measured
 from bench.storage import traffic
 from minikafka.protocol.messages.fetch import FetchRequest
@@ -15,6 +18,8 @@ from minikafka.protocol.messages.metadata import MetadataRequest
 TOPICS = 10
 REQUESTS = 1000
 TURNS = 2
+OTHER_VERSIONS = range(3, 12)
+"""Of Metadata; more than minikafka keeps encoded, so that each costs what the first one does."""
 
 
 class WideRequests(Scenario):
@@ -25,7 +30,15 @@ class WideRequests(Scenario):
         Figure("fetch_ms", "broker CPU, Fetch of 1,000 partitions without a session", "ms", 0.3),
         Figure("metadata_ms", "Metadata of all 10,000 partitions, p50", "ms", 1.0),
         Figure("others_ms", "longest answer to another connection meanwhile", "ms", at_most=10),
+        Figure("anew_ms", "the same with nothing kept from the last one, p50", "ms"),
+        Figure(
+            "anew_others_ms", "longest answer to another connection meanwhile", "ms", at_most=10
+        ),
     )
+
+    def __init__(self) -> None:
+        # Sizes of (request, answer) in the last round, for the floor.
+        self._fetch_bytes = self._metadata_bytes = 0, 0
 
     def prepare(self, broker: RunningBroker) -> None:
         with traffic.connect(broker) as peer:
@@ -44,15 +57,26 @@ class WideRequests(Scenario):
                 answers = peer.call(request, 16).responses[0].partitions
                 assert [each.partition_index for each in answers if each.records] == [500]
             frames = [framed(request, 16) for request in requests]
-            with measured(broker) as watch:
-                for number in range(REQUESTS):
-                    peer.ask(frames[number % TURNS])
-            own_ms, others_ms = zip(*(_metadata(peer, other) for _ in range(20)), strict=True)
+            self._fetch_bytes = _sizes(peer, frames[0])
+            fetch_ms = _cpu_ms(broker, peer, frames)
+            frames = [framed(MetadataRequest(topics=None), each) for each in OTHER_VERSIONS]
+            anew_ms, anew_others_ms = _waits_ms(peer, frames, other.broker_ids)
+            self._metadata_bytes = _sizes(peer, frame := framed(MetadataRequest(topics=None), 12))
+            metadata_ms, others_ms = _waits_ms(peer, [frame] * 20, other.broker_ids)
         return {
-            "fetch_ms": watch.broker.total_s / REQUESTS * 1000,
-            "metadata_ms": statistics.median(own_ms),
-            "others_ms": max(others_ms),
+            "fetch_ms": fetch_ms,
+            "metadata_ms": metadata_ms,
+            "others_ms": others_ms,
+            "anew_ms": anew_ms,
+            "anew_others_ms": anew_others_ms,
         }
+
+    def run_floor(self, directory: Path) -> Figures:
+        with floor.for_request(*self._fetch_bytes) as bare, Peer(bare.host, bare.port) as peer:
+            fetch_ms = _cpu_ms(bare, peer, [bytes(self._fetch_bytes[0])])
+        with floor.for_request(*self._metadata_bytes) as bare, Peer(bare.host, bare.port) as peer:
+            metadata_ms, _ = _waits_ms(peer, [bytes(self._metadata_bytes[0])] * 20, lambda: None)
+        return {"fetch_ms": fetch_ms, "metadata_ms": metadata_ms, "anew_ms": metadata_ms}
 
 
 def _fetch(topic: Topic, turn: int) -> FetchRequest:
@@ -62,14 +86,33 @@ def _fetch(topic: Topic, turn: int) -> FetchRequest:
     return fetch_request(topic.fetch_topic(offsets, 16), isolation_level=1)
 
 
-def _metadata(peer: Peer, other: Peer) -> tuple[float, float]:
-    """Milliseconds for Metadata of all topics, and for the slowest of `other`'s requests."""
-    started = time.perf_counter()
-    peer.socket.sendall(framed(MetadataRequest(topics=None), 12))
-    waits_s: list[float] = []
-    while not waits_s or not select.select([peer.socket], [], [], 0.001)[0]:
-        asked = time.perf_counter()
-        other.broker_ids()
-        waits_s.append(time.perf_counter() - asked)
-    peer.ask(b"")  # only receives
-    return (time.perf_counter() - started) * 1000, max(waits_s) * 1000
+def _sizes(peer: Peer, frame: bytes) -> tuple[int, int]:
+    """Of a request and its answer, each with its size prefix."""
+    return len(frame), 4 + len(peer.ask(frame).data)
+
+
+def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[bytes]) -> float:
+    """What one request costs the server, when these come in turn."""
+    with measured(server) as watch:
+        for number in range(REQUESTS):
+            peer.ask(frames[number % len(frames)])
+    return watch.broker.total_s / REQUESTS * 1000
+
+
+def _waits_ms(
+    peer: Peer, frames: Sequence[bytes], ask_another: Callable[[], object]
+) -> tuple[float, float]:
+    """The median wait for these requests, and the longest for the others meanwhile."""
+    own_s, others_s = [], []
+    for frame in frames:
+        started = time.perf_counter()
+        peer.socket.sendall(frame)
+        while True:
+            asked = time.perf_counter()
+            ask_another()
+            others_s.append(time.perf_counter() - asked)
+            if select.select([peer.socket], [], [], 0.001)[0]:
+                break
+        peer.ask(b"")  # only receives
+        own_s.append(time.perf_counter() - started)
+    return statistics.median(own_s) * 1000, max(others_s) * 1000
