@@ -14,6 +14,7 @@ import pytest
 
 from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS
+from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.experiment import Options, Venue, measurement
 from minikafka.experiments.lab.group import PROTOCOLS, Group
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk
@@ -24,6 +25,7 @@ from minikafka.experiments.results import load_results
 from minikafka.experiments.runner import interrupt_on_termination, run_all
 from minikafka.experiments.table import Row
 from minikafka.testing import Cluster
+from minikafka_client import BrokerError
 
 Captured = pytest.CaptureFixture[str]
 
@@ -34,7 +36,9 @@ def test_transcripts_bear_out_their_answers(tmp_path: Path, capsys: Captured) ->
     assert len(load_results(EXPERIMENTS, tmp_path)) == 2
 
 
-def test_a_cluster_given_by_address_is_left_as_it_was(tmp_path: Path, capsys: Captured) -> None:
+def test_a_cluster_given_by_address_is_left_as_it_was(
+    tmp_path: Path, capsys: Captured, caplog: pytest.LogCaptureFixture
+) -> None:
     with Cluster(config={"message.max.bytes": 100, "log.cleanup.policy": "compact"}) as kafka:
         kafka.create_topic("minikafka-bench-of-a-colleague")
         words = ["bench", "run", "null-keys", "-b", kafka.bootstrap, f"--results={tmp_path}"]
@@ -46,8 +50,32 @@ def test_a_cluster_given_by_address_is_left_as_it_was(tmp_path: Path, capsys: Ca
         assert "null-keys  FAILED" in capsys.readouterr().err
         assert not list(tmp_path.iterdir())
         assert main([*words, "--strict"]) == 0
-        assert f"--bootstrap-server {kafka.bootstrap}" in capsys.readouterr().out
+        printed = capsys.readouterr()
+        assert f"--bootstrap-server {kafka.bootstrap}" in printed.out
+        assert "INVALID_RECORD" not in printed.err + caplog.text  # the refusal that it provokes
         assert list(kafka.topics()) == ["minikafka-bench-of-a-colleague"]
+
+
+async def test_records_that_fail_unawaited_are_one_error(caplog: pytest.LogCaptureFixture) -> None:
+    with Cluster() as kafka, kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
+        async with (
+            open_target(Options(bootstrap=kafka.bootstrap)) as target,
+            target.topic(8) as topic,
+        ):
+            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012  # it comes at the end of the block
+                async with target.producer() as producer:
+                    for partition in range(8):
+                        producer.post(topic, b"value", partition=partition)
+    assert "failed" not in caplog.text
+
+
+async def test_a_topic_that_stays_is_named() -> None:
+    with Cluster() as kafka, kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
+        with pytest.raises(ExperimentError) as raised:
+            async with open_target(Options(bootstrap=kafka.bootstrap)) as target, target.topic():
+                pass
+        (name,) = kafka.topics()
+    assert f"topic {name} could not be deleted" in str(raised.value)
 
 
 def test_sigterm_leaves_no_broker_and_no_data(

@@ -10,7 +10,7 @@ from minikafka.experiments.experiment import Options
 from minikafka.experiments.lab.processes import local_brokers
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.entropy import random_source
-from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer
+from minikafka_client import Admin, BrokerError, ClientError, Consumer, NewTopic, Producer
 
 _PREFIX: Final = "minikafka-bench-"
 _MOST_AT_ONCE: Final = 5_000
@@ -36,9 +36,19 @@ class Target:
     broker_ids: Sequence[int]
     pids: Sequence[int]
 
-    def producer(self, **options: Any) -> Producer:
-        """A producer that is not started yet."""
-        return Producer(self.bootstrap, **{**self.client_options, **options})
+    @asynccontextmanager
+    async def producer(self, **options: Any) -> AsyncIterator[Producer]:
+        """A running producer. If a record has failed, the block ends with the first such error."""
+        failures: list[ClientError] = []
+
+        def note(topic: str, partition: int, record_count: int, failure: ClientError) -> None:
+            failures.append(failure)
+
+        options = {**self.client_options, "on_failure": note, **options}
+        async with Producer(self.bootstrap, **options) as producer:
+            yield producer
+        if failures:
+            raise failures[0]
 
     def consumer(self, topic: str, **options: Any) -> Consumer:
         """A consumer of `topic` from its beginning that is not started yet."""
@@ -60,7 +70,7 @@ class Target:
                 await self.admin.create_partitions(name, partitions)
             yield name
         finally:
-            await _delete(self.admin.delete_topic(name))
+            await _clean_up(f"topic {name}", self.admin.delete_topic(name))
 
     @asynccontextmanager
     async def group(self) -> AsyncIterator[str]:
@@ -69,7 +79,7 @@ class Target:
         try:
             yield name
         finally:
-            await _delete(self.admin.delete_group(name))
+            await _clean_up(f"group {name}", self.admin.delete_group(name))
 
     async def stored_bytes(self, topic: str) -> int:
         """The size of all replicas of a topic."""
@@ -113,6 +123,13 @@ async def require_topic_deletion(admin: Admin) -> None:
 
 def _unique_name() -> str:
     return f"{_PREFIX}{random_source().getrandbits(64):016x}"
+
+
+async def _clean_up(what: str, deletion: Awaitable[object]) -> None:
+    try:
+        await _delete(deletion)
+    except ClientError as error:
+        raise ExperimentError(f"{what} could not be deleted: {error}") from error
 
 
 async def _delete(deletion: Awaitable[object]) -> None:

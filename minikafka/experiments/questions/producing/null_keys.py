@@ -51,12 +51,10 @@ async def keys(options: Options) -> AsyncIterator[Row]:
 
 
 async def _write_compacted(target: Target, key: bytes | None) -> str:
-    async with (
-        target.topic(configs={"cleanup.policy": "compact"}) as topic,
-        target.producer() as producer,
-    ):
+    async with target.topic(configs={"cleanup.policy": "compact"}) as topic:
         try:
-            await producer.send(topic, b"value", key=key)
+            async with target.producer() as producer:
+                await producer.send(topic, b"value", key=key)
         except BrokerError as error:
             return error.code.name
     return "written"
