@@ -116,7 +116,9 @@ class Comparison:
         until = time.perf_counter() + WARM_UP_AT_MOST_S
         # At least three: the first may have waited until files of the former scenario were deleted.
         # A long run can afford more, and on a slow machine a JVM needs them.
-        while rounds < max(3, self.rounds // 2) or (without_gain < 2 and time.perf_counter() < until):
+        while rounds < max(3, self.rounds // 2) or (
+            without_gain < 2 and time.perf_counter() < until
+        ):
             machine_memory.touch(scenario.new_memory_bytes, self.directory)
             figure = scenario.run(broker)[first.key] ** (-1 if first.more_is_better else 1)
             without_gain = without_gain + 1 if figure > best * 0.93 else 0

@@ -25,10 +25,12 @@ class RequestTemplates(dict[Hashable, Any]):
     """A broker's templates by the bytes that do not vary; enough for ten thousand partitions.
 
     `by_head` leads to some of them by their client id as well, which saves parsing it.
+    `shape` is the `RequestShape` of the latest burst of produces that were of one size.
     """
 
     def __init__(self) -> None:
         self.by_head: dict[Hashable, Any] = {}
+        self.shape: Any = None
 
     def remember(self, key: Hashable, template: object) -> None:
         """Keep a template. When there are too many, those still in use are learned again."""
@@ -46,3 +48,4 @@ class RequestTemplates(dict[Hashable, Any]):
         """Forget all, and so let go of their partitions."""
         super().clear()
         self.by_head.clear()
+        self.shape = None

@@ -19,6 +19,7 @@ from minikafka.log.unflushed_files import UnflushedFiles
 from minikafka.records.batch import (
     CONTROL_BIT,
     BatchHeader,
+    assign_all_offsets,
     assign_offsets,
     has_valid_crc,
     walk,
@@ -106,8 +107,7 @@ class LogAppender:
             and len(segment.index.offsets) + len(batches) <= segment.index_entries_max
         ):
             return None
-        for at, batch in enumerate(batches):
-            assign_offsets(batch, offsets[at], leader_epoch)
+        assign_all_offsets(batches, offsets, leader_epoch)
         segment.file.append(batches)
         segment.batches_appended(extents, segments.index_interval_bytes)
         for header in sequenced:

@@ -26,6 +26,7 @@ from minikafka.network.mute_state import (
     MuteState,
 )
 from minikafka.network.pipe_sender import NEVER, PipeSender
+from minikafka.network.plain_socket import plain_socket_fd
 from minikafka.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.network.response_sender import ResponseSender
 
@@ -101,6 +102,7 @@ class Connection(asyncio.BufferedProtocol):
             self.abort(refusal, logging.WARNING)
             return
         self.sender.use(self._transport)
+        self.receiver.socket_fd = plain_socket_fd(transport)
         limits = self._server.limits
         _set_socket_options(transport, limits.send_buffer_bytes, limits.receive_buffer_bytes)
 

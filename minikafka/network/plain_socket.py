@@ -12,11 +12,14 @@ def has_plain_socket(transport: BaseTransport) -> bool:
     )
 
 
-def read_available(transport: BaseTransport, buffer: memoryview) -> int:
+def plain_socket_fd(transport: BaseTransport) -> int:
+    """The descriptor of such a socket, valid until the transport is closing; else -1."""
+    return transport.get_extra_info("socket").fileno() if has_plain_socket(transport) else -1
+
+
+def read_available(socket_fd: int, buffer: memoryview) -> int:
     """Read what has arrived, without waiting; returns the number of bytes."""
-    if transport.is_closing() or not has_plain_socket(transport):
-        return 0
     try:
-        return os.readv(transport.get_extra_info("socket").fileno(), (buffer,))
+        return os.readv(socket_fd, (buffer,))
     except OSError:
         return 0  # nothing yet; or the connection has ended, which the loop's next read finds

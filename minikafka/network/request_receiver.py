@@ -43,7 +43,7 @@ class RequestReceiver:
 
     Bytes that are not served yet are in at most one of: `_prefix`, 1-3 bytes of a size prefix;
     `_buffer`, a frame in its own buffer; `_waiting`, whole frames that must wait. `active` is set
-    whenever bytes have come in.
+    whenever bytes have come in. `socket_fd` is the connection's `plain_socket_fd`.
     """
 
     __slots__ = (
@@ -56,6 +56,7 @@ class RequestReceiver:
         "_server",
         "_waiting",
         "active",
+        "socket_fd",
     )
 
     def __init__(self, server: RequestServer, queue: ResponseQueue) -> None:
@@ -68,6 +69,7 @@ class RequestReceiver:
         self._last_large_bytes = 0  # size of the last frame, if that was large
         self._resuming = False
         self.active = True
+        self.socket_fd = -1
 
     @property
     def buffer_bytes(self) -> int:
@@ -188,7 +190,9 @@ class RequestReceiver:
         state = self._queue.mute_state
         if data is not self._memory.scratch or frame_end > len(data) or state.reasons:
             return end
-        return end + read_available(state.transport, data[end:])
+        if self.socket_fd < 0 or state.transport.is_closing():
+            return end
+        return end + read_available(self.socket_fd, data[end:])
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
         """Serve the frame that is whole in its own buffer, or keep it if it is not its turn."""

@@ -117,7 +117,8 @@ class RecordAppender:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         if offsets:
             partition.log_has_grown()
-            self._purgatory.appended(partition)
+            if partition.watchers or partition.waiting_produces or partition.replica_watchers:
+                self._purgatory.appended(partition)
         return offsets
 
     def append_own_batch(

@@ -6,10 +6,11 @@ it would get alone (ADR 24).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from struct import error as StructError
 from typing import TYPE_CHECKING
 
+from minikafka.api.produce.request_shape import RequestShape
 from minikafka.api.produce.single_partition import FIRST_FLEXIBLE, ProduceTemplate, find_template
 from minikafka.api.request_header import CLIENT_ID_AT, read_client_id, unpack_fixed
 from minikafka.api.request_templates import MAX_TEMPLATE_BYTES, RequestTemplates, layout_of
@@ -43,8 +44,11 @@ class ProduceBursts:
         self._templates = templates
         self._read = _reader(0)
 
-    def serve(self, frames: Iterable[memoryview]) -> list[Answer]:
+    def serve(self, frames: Sequence[memoryview]) -> list[Answer]:
         """Serve `frames` up to the first that needs the dispatcher; returns their answers."""
+        shape: RequestShape | None = self._templates.shape
+        if shape is not None and (served := shape.serve(frames)) is not None:
+            return served
         order, by_partition = self._parse(frames)
         answers = {}
         for partition, (template, batches, correlation_ids) in by_partition.items():
@@ -55,7 +59,7 @@ class ProduceBursts:
         return [next(answers[template]) for template in order]
 
     def _parse(
-        self, frames: Iterable[memoryview]
+        self, frames: Sequence[memoryview]
     ) -> tuple[list[ProduceTemplate], dict[Partition, _Requests]]:
         """The template of each request that can be served here, and those requests by partition."""
         order: list[ProduceTemplate] = []
@@ -83,6 +87,10 @@ class ProduceBursts:
                 order.append(template)
                 batches.append(records)
                 ids.append(correlation_id)
+            else:
+                if len(found) == 1 and len(frames) > 1 and len(frames[0]) == last_size:
+                    batch = slice(start, start + len(batches[-1]))
+                    self._templates.shape = RequestShape(template, partition, frame, batch)
         except (ProtocolError, StructError):
             # Malformed, which the dispatcher reports; or shorter than the head before it.
             self._read = _reader(0)

@@ -136,16 +136,16 @@ class ProduceTemplate:
         if offsets is None:
             return list(map(self.serve, correlation_ids, batches))
         start = partition.log.log_start_offset
-        is_acknowledged = partition.is_acknowledged(offsets[-1], acks)
-        pack, size, head, tail = self._pack, self._size, self._head, self._tail
-        answers: list[Answer] = []
-        for at, correlation_id in enumerate(correlation_ids):
-            if is_acknowledged:
-                answers.append(pack(size, correlation_id, head, offsets[at], -1, start, tail))
-            else:
-                appended = make_appended((offsets[at], -1, start, offsets[at + 1]))
-                answers.append(self._answer(correlation_id, appended))
-        return answers
+        if partition.is_acknowledged(offsets[-1], acks):
+            pack, size, head, tail = self._pack, self._size, self._head, self._tail
+            return [
+                pack(size, correlation_id, head, offsets[at], -1, start, tail)
+                for at, correlation_id in enumerate(correlation_ids)
+            ]
+        return [
+            self._answer(correlation_id, make_appended((offsets[at], -1, start, offsets[at + 1])))
+            for at, correlation_id in enumerate(correlation_ids)
+        ]
 
     def _answer(self, correlation_id: int, result: Appended | KafkaError) -> Answer:
         """The response to an append, or what will give it."""

@@ -188,24 +188,43 @@ async def test_a_failed_write_refuses_all_and_uses_no_offset_or_sequence(both, w
 @pytest.mark.parametrize("version", [7, 12])
 async def test_a_burst_ends_before_a_request_that_is_cut_short(both, version):
     asked = request(version), version, "x"
-    send_together(both.single, [asked])
+    send_together(both.single, [asked] * 3)
     for size in range(1, len(frame_of(*asked))):
         frames = [frame_of(*asked), frame_of(*asked)[:size], frame_of(*asked)]
         assert len(both.single.bursts.serve(frames)) == 1
 
 
+@pytest.mark.parametrize("has_shape", [False, True])
 @pytest.mark.parametrize("version", [7, 12, 13])
-async def test_a_request_that_differs_in_one_bit_is_not_taken_for_the_one_before(both, version):
+async def test_a_request_that_differs_in_one_bit_is_not_taken_for_the_one_before(
+    both, version, has_shape
+):
     asked = request(version), version, "x"
     send_together(both.single, [asked])
     templates = both.single.cluster.services.request_templates
+    send_together(both.single, [asked] * 2)
+    shape = templates.shape
+    assert shape is not None
     for at, bit in product(range(len(frame_of(*asked))), range(8)):
         second, alone = frame_of(*asked), frame_of(*asked)
         second[at] ^= 1 << bit
         alone[at] ^= 1 << bit
+        templates.shape = shape if has_shape else None
         served = len(both.single.bursts.serve([frame_of(*asked), second]))
         templates.by_head.clear()
+        templates.shape = None
         assert served == 1 + len(ProduceBursts(templates).serve([alone])), (at, bit)
+
+
+@pytest.mark.parametrize("version", [7, 12, 13])
+async def test_requests_of_one_shape_get_their_own_answers(both, version):
+    for index, values in enumerate(["abc", "de", "fgh", "ij", "klm", "no"]):
+        batches = [build_batch([(NOW_MS, None, value.encode(), ())]) for value in values]
+        requests = [(request(version, "orders", index // 3, b), version, "x") for b in batches]
+        together = send_together(both.single, requests)
+        alone = send_together(both.general, requests)
+        assert [wire.data for wire in together] == [wire.data for wire in alone]
+    assert files_of(both.single.cluster) == files_of(both.general.cluster)
 
 
 @pytest.mark.parametrize("tags_at", [-1, -2, -3])
@@ -239,3 +258,4 @@ async def test_heads_that_are_long_or_of_a_retired_partition_are_not_kept(both):
     assert both.single.bursts.serve([frame_of(request(12), 12, "x")]) == []
     replicas.on_retired()
     assert not heads
+    assert both.single.cluster.services.request_templates.shape is None
