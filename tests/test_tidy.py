@@ -55,6 +55,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/*", rules.repeatable, "", "where time and randomness enter the program"),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),
+    ("minikafka/runtime/tasks.py", rules.waiting, "sleep(0)", "one turn, for very short slices"),
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
     ("minikafka/records/boundaries.py", rules.imports, "ctypes", _OPTIONAL),
     ("minikafka/api/dispatch.py", rules.exceptions, "Exception", _SUPERVISION),

@@ -106,8 +106,10 @@ class RequestReceiver:
             self._prefix = b""
         data = self._memory.whole
         if self._last_large_bytes:
-            self._last_large_bytes = 0
             data = self._memory.expected
+            if self._serve_expected(data, nbytes):
+                return
+            self._last_large_bytes = 0
             buffer = self._buffer = self._memory.allocate_expected(nbytes)
             if buffer is not None:
                 if buffer.filled == buffer.size:
@@ -129,6 +131,16 @@ class RequestReceiver:
         if rest := self._serve_frames(data, nbytes):
             self._keep(rest)
 
+    def _serve_expected(self, data: memoryview, end: int) -> bool:
+        """Serve a large frame where it was read, if it has come in whole and it is its turn."""
+        queue, size = self._queue, self._last_large_bytes
+        if end != PREFIX_BYTES + size or unpack_size(data)[0] != size:
+            return False
+        if queue or queue.mute_state.reasons:
+            return False
+        self._serve_frames(data, end)
+        return True
+
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
         """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
         server, queue = self._server, self._queue
@@ -147,7 +159,7 @@ class RequestReceiver:
             frame = data[position + PREFIX_BYTES : stop]
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
-            if may_be_burst and stop < end and is_produce(frame):
+            if may_be_burst and (stop < end or size > SCRATCH_BYTES) and is_produce(frame):
                 served_to, end = self._serve_burst(data, position, end)
                 may_be_burst, position = served_to > position, served_to
             else:

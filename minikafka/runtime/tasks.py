@@ -13,6 +13,11 @@ async def yield_to_loop() -> None:
     await turned
 
 
+async def let_loop_poll() -> None:
+    """The same at half the price: what the others schedule meanwhile may come after the caller."""
+    await asyncio.sleep(0)
+
+
 def _complete(turned: "asyncio.Future[None]") -> None:
     if not turned.done():
         turned.set_result(None)

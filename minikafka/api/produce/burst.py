@@ -88,7 +88,7 @@ class ProduceBursts:
                 batches.append(records)
                 ids.append(correlation_id)
             else:
-                if len(found) == 1 and len(frames) > 1 and len(frames[0]) == last_size:
+                if len(found) == 1 and len(frames[0]) == last_size:
                     batch = slice(start, start + len(batches[-1]))
                     self._templates.shape = RequestShape(template, partition, frame, batch)
         except (ProtocolError, StructError):

@@ -6,10 +6,12 @@ import asyncio
 import math
 
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka.runtime.tasks import yield_to_loop
+from minikafka.runtime.tasks import let_loop_poll, yield_to_loop
 
 MIN_SLICE_NS = 40_000
 MAX_SLICE_NS = 2_000_000
+IDLE_TURN_NS = 60_000
+"""A turn of the loop that takes longer has served somebody."""
 OTHERS_PER_SLICE = 4
 """A slice lasts a quarter of the time that others have just had: the cleaner adds little to a short
 wait, and still gets a fifth of a saturated loop."""
@@ -37,8 +39,10 @@ class CleanerPace:
     async def rest(self) -> None:
         """Let the loop turn, and wait longer if the bytes came too fast."""
         began = self._time_ns()
-        await yield_to_loop()
-        now = self._time_ns()
+        await let_loop_poll()
+        if (now := self._time_ns()) - began > IDLE_TURN_NS:
+            await yield_to_loop()  # for what their requests have set off
+            now = self._time_ns()
         ahead_s = self._moved_bytes / self._bytes_per_s - (now - self._started) / 1e9
         if ahead_s > 0:
             await asyncio.sleep(ahead_s)
