@@ -37,7 +37,7 @@ from minikafka.experiments.runner import (
 RESULTS = Path(__file__).with_name("results")
 PAGE = RESULTS / "report.html"
 # Of one round of one scenario on two idle cores, with its share of starting and warming up.
-ROUND_S = {Software.MINIKAFKA: 1.5, Software.APACHE: 3.0}
+ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
 
 

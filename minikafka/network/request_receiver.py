@@ -107,13 +107,7 @@ class RequestReceiver:
         data = self._memory.whole
         if self._last_large_bytes:
             data = self._memory.expected
-            if self._serve_expected(data, nbytes):
-                return
-            self._last_large_bytes = 0
-            buffer = self._buffer = self._memory.allocate_expected(nbytes)
-            if buffer is not None:
-                if buffer.filled == buffer.size:
-                    self._serve_buffer(buffer)
+            if self._take_large(data, nbytes):
                 return
         queue, channel = self._queue, self._server.request_channel
         if queue in channel.queued:
@@ -131,15 +125,18 @@ class RequestReceiver:
         if rest := self._serve_frames(data, nbytes):
             self._keep(rest)
 
-    def _serve_expected(self, data: memoryview, end: int) -> bool:
-        """Serve a large frame where it was read, if it has come in whole and it is its turn."""
+    def _take_large(self, data: memoryview, end: int) -> bool:
+        """Deal with the read after a large frame, unless it holds more than one or a small one."""
         queue, size = self._queue, self._last_large_bytes
-        if end != PREFIX_BYTES + size or unpack_size(data)[0] != size:
-            return False
-        if queue or queue.mute_state.reasons:
-            return False
-        self._serve_frames(data, end)
-        return True
+        is_whole = end == PREFIX_BYTES + size and unpack_size(data)[0] == size
+        if is_whole and not (queue or queue.mute_state.reasons):
+            self._serve_frames(data, end)  # at once, so it needs no buffer of its own
+            return True
+        self._last_large_bytes = 0
+        buffer = self._buffer = self._memory.allocate_expected(end)
+        if buffer is not None and buffer.filled == buffer.size:
+            self._serve_buffer(buffer)
+        return buffer is not None
 
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
         """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
