@@ -62,6 +62,7 @@ class LogDirectory:
         self.meta = meta
         self.logs: dict[TopicPartition, PartitionLog] = {}
         self.future_paths: dict[TopicPartition, str] = {}
+        self._may_have_deleted_files = False
         self.was_clean = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
         # (when to remove it, path) of partition directories renamed to `-delete`.
@@ -174,8 +175,17 @@ class LogDirectory:
             was_compacted=key in self.cleaner_offsets.compacted,
             random=random,
         )
-        self.logs[key] = log
+        self.add(log)
         return log
+
+    def add(self, log: PartitionLog) -> None:
+        """Take an open log into use."""
+        self.logs[log.topic, log.partition] = log
+        log.segments.on_files_deleted = self._note_deleted_files
+        self._may_have_deleted_files |= bool(log.segments.deleted_files)
+
+    def _note_deleted_files(self) -> None:
+        self._may_have_deleted_files = True
 
     def create_log(
         self,
@@ -273,8 +283,11 @@ class LogDirectory:
         self._deleted = [entry for entry in self._deleted if entry[0] > wall_ms]
         if due:
             await self.disk.remove(due)
-        for log in [log for log in self.logs.values() if log.segments.deleted_files]:
-            await log.segments.purge(wall_ms)
+        if self._may_have_deleted_files:  # spares an idle broker a look at every log
+            logs = [log for log in self.logs.values() if log.segments.deleted_files]
+            self._may_have_deleted_files = bool(logs)
+            for log in logs:
+                await log.segments.purge(wall_ms)
 
     # -- stop -------------------------------------------------------------------------------------
 

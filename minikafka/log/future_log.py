@@ -76,7 +76,7 @@ def replace_log(
         disk.rename(path, future.directory)  # there is one log of a replica, the other one
         raise
     log.may_have_gaps = source.may_have_gaps
-    directory.logs[topic, partition] = log
+    directory.add(log)
     return log
 
 

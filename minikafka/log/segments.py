@@ -3,7 +3,7 @@ how segments come, go and are replaced on disk.
 """
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from random import Random
 
 from minikafka.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
@@ -46,6 +46,7 @@ class LogSegments:
         "index_interval_bytes",
         "last_append",
         "last_batch_epoch",
+        "on_files_deleted",
         "segment_bytes",
         "settings",
         "truncation_count",
@@ -67,6 +68,7 @@ class LogSegments:
         self._recently_read: tuple[Segment, ...] = ()
         # (when to remove it, path) of files renamed to `.deleted`.
         self.deleted_files: tuple[tuple[int, str], ...] = ()
+        self.on_files_deleted: Callable[[], None] | None = None
         self.truncation_count = 0
         self.wall_ms = wall_ms
         self._use(segments)
@@ -255,6 +257,8 @@ class LogSegments:
             segment.close()
             paths += segment.files.delete()
         self.deleted_files += tuple((due_ms, path) for path in paths)
+        if self.on_files_deleted is not None:
+            self.on_files_deleted()
 
     async def purge(self, wall_ms: int) -> None:
         """Remove the files of segments deleted at least `file.delete.delay.ms` ago."""

@@ -136,6 +136,23 @@ async def test_checkpoints_written_while_running_serve_the_next_recovery(tmp_pat
     await again.close(clean=False)
 
 
+async def test_segments_deleted_after_a_quiet_time_are_removed_when_due(tmp_path: Path) -> None:
+    formatted(tmp_path)
+    directory = opened(tmp_path)
+    log = create(directory, "t")
+    for _ in range(2):
+        await directory.purge(NOW_MS)
+        append(log, batch(10))
+        log.roll(NOW_MS)
+        log.advance_log_start(log.log_end_offset)
+        log.delete_old_segments(NOW_MS, log.log_end_offset)
+        await directory.purge(NOW_MS)
+        assert list(tmp_path.glob("t-0/*.deleted"))
+        await directory.purge(NOW_MS + 10**9)
+        assert not list(tmp_path.glob("t-0/*.deleted"))
+    await directory.close(clean=False)
+
+
 async def test_a_checkpoint_follows_its_partitions_and_their_order(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)

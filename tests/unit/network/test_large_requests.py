@@ -3,11 +3,12 @@
 from random import Random
 
 import pytest
-from unit.network.rig import OTHER, PRODUCE, framed, turns
+from unit.network.rig import OTHER, PRODUCE, framed
 from unit.network.wire import Wire
 
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.server import Server
+from minikafka.runtime.tasks import yield_to_loop
 
 LARGE = 300_000
 
@@ -31,11 +32,11 @@ async def test_large_and_small_requests_in_any_order(seed):
         wire.feed(framed(body))
         if waiting and draw.random() < 0.5:
             waiting.pop().answer((served[-1][-8:],))
-            await turns()
+            await yield_to_loop()
     for _ in range(2 * len(bodies)):
         if waiting:
             waiting.pop().answer((served[-1][-8:],))
-        await turns()
+        await yield_to_loop()
         wire.read()
     assert served == bodies
     assert wire.outbox == b"".join(framed(body[-8:]) for body in bodies)
