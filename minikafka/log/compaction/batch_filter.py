@@ -34,8 +34,9 @@ _INDEXES = tuple(range(RECORDS_PER_STEP))  # a range would make each number anew
 
 Run = tuple[int, int]
 """(start, stop) of consecutive records in a decompressed body."""
-Candidates = tuple[int, Sequence[int], list[int]]
-"""Of consecutive records: the first offset, their `record_bounds`, the indexes of those meant."""
+Candidates = tuple[int, Sequence[int], list[int], bool]
+"""Of consecutive records: the first offset, their `record_bounds`, the indexes of those meant, and
+whether these are known to be the newest of their keys."""
 Retained = tuple[int, bytes]
 """(largest timestamp, bytes) of what stays of a batch."""
 
@@ -83,8 +84,9 @@ def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterato
         bounds = record_bounds(data, at, len(left))
         count = len(bounds) - 1
         indexes = list(itertools.compress(_INDEXES, live.candidates(left[:count])))
+        are_newest = live.is_exact(left[:count])
         for first in range(0, len(indexes) or 1, CANDIDATES_PER_STEP):
-            yield left[0], bounds, indexes[first : first + CANDIDATES_PER_STEP]
+            yield left[0], bounds, indexes[first : first + CANDIDATES_PER_STEP], are_newest
         at, left = bounds[-1], left[count:]
 
 
@@ -118,7 +120,7 @@ class RecordFilter:
         Raises MalformedRecordError, IndexError.
         """
         data, latest, runs = self._data, offsets.latest, self.runs
-        first_offset, bounds, indexes = records
+        first_offset, bounds, indexes, are_newest = records
         deltas, following = [], -1
         for index in indexes:
             at = start = bounds[index]
@@ -137,7 +139,7 @@ class RecordFilter:
                 continue
             length, at = (byte >> 1, at + 2) if byte < 0x80 else read_varint(data, at + 1)
             is_tombstone = data[at + length] & 1
-            if first_offset + index < latest(data[at : at + length]):
+            if not are_newest and first_offset + index < latest(data[at : at + length]):
                 continue
             if is_tombstone:
                 if not keep_tombstones:

@@ -167,7 +167,8 @@ class Compaction:
 
     def find_live_offsets(self) -> Iterator[int]:
         """Note where the map's records lie."""
-        self._live = LiveOffsets(self._span.first_dirty, self._offsets.latest_offset)
+        first, last = self._span.first_dirty, self._offsets.latest_offset
+        self._live = LiveOffsets(first, last, only_newest=not self._offsets.has_older_offsets)
         for offsets in self._offsets.newest_offsets():
             self._live.add(offsets)
             yield 0

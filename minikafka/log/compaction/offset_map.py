@@ -56,6 +56,11 @@ class OffsetMap:
             self._size_bound = len(self._recent) + sum(map(len, self._shards))
         return self._size_bound >= self.capacity
 
+    @property
+    def has_older_offsets(self) -> bool:
+        """Whether `newest_offsets` may name some that are not the newest of their keys."""
+        return bool(self._recent) and any(self._shards)
+
     def latest(self, key: bytes) -> int:
         """Offset of the newest record of `key`, -1 if it has none."""
         if len(key) >= _DIGEST_BYTES:
@@ -165,16 +170,20 @@ class LiveOffsets:
     """Where the newest records of an `OffsetMap` lie, so that the others need not be read.
 
     A byte stands for one offset from `first` to `last`, or for several where those are very many.
+    `only_newest` promises that `add` gets no offset that is superseded.
     """
 
-    def __init__(self, first: int, last: int, max_bytes: int = 1 << 22) -> None:
+    def __init__(
+        self, first: int, last: int, max_bytes: int = 1 << 22, *, only_newest: bool = False
+    ) -> None:
         self._first, self._last = first, last
         distance = max(last - first, 0)
         self._shift = (distance // max_bytes).bit_length()
+        self._is_exact = only_newest and not self._shift
         self._marks = bytearray((distance >> self._shift) + 1)
 
     def add(self, offsets: Iterable[int]) -> None:
-        """These offsets are the newest of their keys."""
+        """These offsets may be the newest of their keys."""
         first, last, marks, shift = self._first, self._last, self._marks, self._shift
         for offset in offsets:
             if first <= offset <= last:
@@ -186,6 +195,10 @@ class LiveOffsets:
             return False
         start, stop = (low - self._first) >> self._shift, (high - self._first) >> self._shift
         return self._marks.find(1, start, stop + 1) < 0
+
+    def is_exact(self, offsets: range) -> bool:
+        """Whether each of the `candidates` among these offsets is the newest of its key."""
+        return self._is_exact and self._first <= offsets[0] and offsets[-1] <= self._last
 
     def candidates(self, offsets: range) -> Iterable[int]:
         """For each offset 1 if it may be the newest of its key, 0 if it certainly is not."""

@@ -147,9 +147,9 @@ async def test_segments_deleted_after_a_quiet_time_are_removed_when_due(tmp_path
         log.advance_log_start(log.log_end_offset)
         log.delete_old_segments(NOW_MS, log.log_end_offset)
         await directory.purge(NOW_MS)
-        assert list(tmp_path.glob("t-0/*.deleted"))
+        assert any(name.endswith(".deleted") for name in directory.disk.listdir(log.directory))
         await directory.purge(NOW_MS + 10**9)
-        assert not list(tmp_path.glob("t-0/*.deleted"))
+        assert not any(name.endswith(".deleted") for name in directory.disk.listdir(log.directory))
     await directory.close(clean=False)
 
 
