@@ -172,16 +172,23 @@ async def test_a_directory_that_cannot_be_written_goes_offline_alone(two_disks: 
     await lost.close(clean=False)
 
 
+class Incomparable:
+    """An offset that a checkpoint can write, and that retention fails on."""
+
+    def __index__(self) -> int:
+        return 0
+
+
 async def test_a_fault_of_ours_does_not_end_the_work(
     aging: Aging, caplog: pytest.LogCaptureFixture
 ) -> None:
     aging.broker.create("orders")
     aging.broker.configure("orders", "retention.ms", "1000")
     partition = aging.append("orders")
-    partition.high_watermark = None  # our fault
+    partition.high_watermark = Incomparable()  # our fault
     await aging.pass_by(301_000)
-    faults = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
-    assert faults.count("retention failed") == 1
+    (fault,) = [record for record in caplog.records if record.levelno == logging.ERROR]
+    assert fault.getMessage() == "retention failed"
     partition.high_watermark = 1
     await aging.pass_by(301_000)
     assert offsets(aging.broker.paths[0] / "replication-offset-checkpoint") == {("orders", 0): 1}
