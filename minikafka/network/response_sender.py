@@ -26,6 +26,7 @@ from minikafka.network.pipe_sender import (
     PipeSender,
     min_piped_bytes,
 )
+from minikafka.network.plain_socket import plain_socket_fd
 from minikafka.network.region_sender import (
     TURN_BYTES,
     Part,
@@ -105,7 +106,7 @@ class ResponseSender:
         self._transport = transport
         self._connection.min_piped_bytes = min_piped_bytes(self._send_path, transport)
         if self._connection.min_piped_bytes < NEVER:
-            self._socket_fd = transport.get_extra_info("socket").fileno()
+            self._socket_fd = plain_socket_fd(transport)
 
     def send(self, parts: Sequence[Part]) -> None:
         """Send an answer whose turn it is; one without parts is none."""
