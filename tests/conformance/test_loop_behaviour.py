@@ -174,15 +174,15 @@ async def a_cancelled_callback_does_not_run() -> None:
 
 async def callbacks_run_in_the_context_given() -> None:
     variable: contextvars.ContextVar[str] = contextvars.ContextVar("variable", default="none")
-    seen: list[str] = []
+    seen: dict[str, str] = {}  # by name, for on a busy machine the timer may be due first
     context = contextvars.copy_context()
     context.run(variable.set, "given")
     loop = asyncio.get_running_loop()
-    loop.call_soon(lambda: seen.append(variable.get()), context=context)
-    loop.call_later(0.002, lambda: seen.append(variable.get()), context=context)
-    loop.call_soon(lambda: seen.append(variable.get()))
+    loop.call_soon(lambda: seen.update(soon=variable.get()), context=context)
+    loop.call_later(0.002, lambda: seen.update(later=variable.get()), context=context)
+    loop.call_soon(lambda: seen.update(plain=variable.get()))
     await until(lambda: len(seen) == 3)
-    assert seen == ["given", "none", "given"]
+    assert seen == {"soon": "given", "later": "given", "plain": "none"}
 
 
 async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
