@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
+.PHONY: help run test check format foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
 
 help:  ## what there is to make
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -36,8 +36,10 @@ format: $(VENV)/.check  ## lay out the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero --quiet .
 	$(BIN)/ruff format .
 
-interop: $(VENV)/.test  ## foreign clients and Apache Kafka's own tools; what is absent is a failure
+foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
+
+interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absent is a failure
 	$(PYTEST) -m 'interop and not mixed and not kills' -n 3 --dist loadfile tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
@@ -53,16 +55,14 @@ sdk-failovers: $(VENV)/.test  ## 30 nodes killed under the SDK's clients; every 
 soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for leaks
 	PYTHONPATH=tests $(BIN)/python -m sdk_endurance.soak $(SOAK_ARGS)
 
-mixed: $(VENV)/.test  ## Apache Kafka and minikafka in one cluster; about half an hour
-	PYTHONPATH=tests $(BIN)/python -m harness.foreign
+mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
 	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
 
 setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafka and minikafka; ten minutes
 	PYTHONPATH=tests $(BIN)/python -c 'from harness import apache; apache.install()'
 	$(PYTEST) -n 6 --dist worksteal tests/setting_effects/on_processes.py $(PYTEST_ARGS)
 
-tools: $(VENV)/.test  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
-	PYTHONPATH=tests $(BIN)/python -m harness.foreign
+tools: foreign  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m tool_comparison $(TOOLS_ARGS)
 
 cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut off under load; as root for the cuts
@@ -70,8 +70,7 @@ cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut of
 	PYTHONPATH=tests $(BIN)/python -m cluster_kills --faults pauses
 	PYTHONPATH=tests $(BIN)/python -m cluster_kills --faults cuts
 
-exactly-once: $(VENV)/.test  ## three transactional services while three nodes are killed in turn; ten minutes
-	PYTHONPATH=tests $(BIN)/python -m harness.foreign
+exactly-once: foreign  ## three transactional services while three nodes are killed in turn; ten minutes
 	$(PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
 test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100 runs with eight workers
