@@ -41,7 +41,7 @@ class Floor(NamedTuple):
 def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterator[Floor]:
     """Takes this request, again and again; it is answered when `followers` have taken it, too."""
     size = len(produce.frame)
-    answer = (produce.answer_bytes - 4).to_bytes(4).ljust(produce.answer_bytes, b"\0")
+    answer = _empty_frame(produce.answer_bytes)
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log, ExitStack() as stack:
         links = [stack.enter_context(connect(each.host, each.port)) for each in followers]
 
@@ -96,13 +96,17 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
 @contextmanager
 def for_request(request_bytes: int, answer_bytes: int) -> Iterator[Floor]:
     """Answers each request of this size with so many bytes from memory."""
-    answer = (answer_bytes - 4).to_bytes(4).ljust(answer_bytes, b"\0")
+    answer = _empty_frame(answer_bytes)
 
     def serve(connection: socket.socket, frames: memoryview) -> None:
         connection.sendall(answer * (len(frames) // request_bytes))
 
     with _running(request_bytes, serve) as floor:
         yield floor
+
+
+def _empty_frame(size: int) -> bytes:
+    return (size - 4).to_bytes(4).ljust(size, b"\0")
 
 
 @contextmanager

@@ -16,14 +16,7 @@ from minikafka.log.segment import Segment
 from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.log.segments import LogSegments
 from minikafka.log.unflushed_files import UnflushedFiles
-from minikafka.records.batch import (
-    CONTROL_BIT,
-    BatchHeader,
-    assign_all_offsets,
-    assign_offsets,
-    has_valid_crc,
-    walk,
-)
+from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.screening import Screened
 from minikafka.runtime.buffers import Buffer
@@ -107,7 +100,8 @@ class LogAppender:
             and len(segment.index.offsets) + len(batches) <= segment.index_entries_max
         ):
             return None
-        assign_all_offsets(batches, offsets, leader_epoch)
+        for at, batch in enumerate(batches):
+            assign_offsets(batch, offsets[at], leader_epoch)
         segment.file.append(batches)
         segment.batches_appended(extents, segments.index_interval_bytes)
         for header in sequenced:

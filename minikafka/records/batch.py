@@ -17,7 +17,7 @@ Measured (CPython 3.11, 2-vCPU Xeon, best of 9): `read_header` 0.3 µs, `assign_
 CRC over 16 KiB 1.0 µs.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator
 from struct import Struct
 from typing import NamedTuple
 
@@ -175,15 +175,6 @@ def next_sequence(sequence: int, increment: int) -> int:
 def assign_offsets(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int) -> None:
     """Stamp a leader's base offset and epoch into one whole batch; the CRC stays right."""
     _stamp(buffer, BASE_OFFSET_AT, base_offset, len(buffer) - LOG_OVERHEAD_BYTES, leader_epoch)
-
-
-def assign_all_offsets(
-    batches: Iterable[memoryview], base_offsets: Sequence[int], leader_epoch: int
-) -> None:
-    """The same for several batches."""
-    for at, batch in enumerate(batches):
-        length = len(batch) - LOG_OVERHEAD_BYTES
-        _stamp(batch, BASE_OFFSET_AT, base_offsets[at], length, leader_epoch)
 
 
 def compute_crc(batch: Buffer) -> int:

@@ -117,8 +117,7 @@ class RecordAppender:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         if offsets:
             partition.log_has_grown()
-            if partition.watchers or partition.waiting_produces or partition.replica_watchers:
-                self._purgatory.appended(partition)
+            self._purgatory.appended(partition)
         return offsets
 
     def append_own_batch(
@@ -149,8 +148,7 @@ class RecordAppender:
         except OSError as error:
             self._replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
-        if partition.watchers or partition.waiting_produces or partition.replica_watchers:
-            self._purgatory.appended(partition)
+        self._purgatory.appended(partition)
         return appended
 
     def _topic_name(self, requested: RequestedPartition, api_version: int) -> str:

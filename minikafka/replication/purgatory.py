@@ -62,6 +62,8 @@ class Purgatory:
         """`partition` has new records: for its followers, and for others if they count already."""
         if partition.replica_watchers:
             self._wake(partition.replica_watchers)
+        elif not partition.watchers and not partition.waiting_produces:
+            return
         if partition.high_watermark == partition.log.log_end_offset:
             self.committed(partition)
 

@@ -38,11 +38,12 @@ class ProduceBursts:
     A head is taken to be as long as the one before. If it is not, no known one has its bytes.
     """
 
-    __slots__ = ("_read", "_templates")
+    __slots__ = ("_last_size", "_read", "_templates")
 
     def __init__(self, templates: RequestTemplates) -> None:
         self._templates = templates
         self._read = _reader(0)
+        self._last_size = 0
 
     def serve(self, frames: Sequence[memoryview]) -> list[Answer]:
         """Serve `frames` up to the first that needs the dispatcher; returns their answers."""
@@ -88,7 +89,9 @@ class ProduceBursts:
                 batches.append(records)
                 ids.append(correlation_id)
             else:
-                if len(found) == 1 and len(frames[0]) == last_size:
+                earlier_size = len(frames[0]) if len(frames) > 1 else self._last_size
+                self._last_size = last_size
+                if len(found) == 1 and earlier_size == last_size:
                     batch = slice(start, start + len(batches[-1]))
                     self._templates.shape = RequestShape(template, partition, frame, batch)
         except (ProtocolError, StructError):

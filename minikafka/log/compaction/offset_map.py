@@ -191,18 +191,21 @@ class LiveOffsets:
 
     def are_superseded(self, low: int, high: int) -> bool:
         """Whether it is certain that no offset from `low` to `high` is the newest of its key."""
-        if low < self._first or high > self._last:
+        if not self._covers(low, high):
             return False
         start, stop = (low - self._first) >> self._shift, (high - self._first) >> self._shift
         return self._marks.find(1, start, stop + 1) < 0
 
     def is_exact(self, offsets: range) -> bool:
         """Whether each of the `candidates` among these offsets is the newest of its key."""
-        return self._is_exact and self._first <= offsets[0] and offsets[-1] <= self._last
+        return self._is_exact and self._covers(offsets[0], offsets[-1])
 
     def candidates(self, offsets: range) -> Iterable[int]:
         """For each offset 1 if it may be the newest of its key, 0 if it certainly is not."""
         low, high = offsets[0], offsets[-1]
-        if self._shift or low < self._first or high > self._last:
+        if self._shift or not self._covers(low, high):
             return [not self.are_superseded(low, high)] * len(offsets)
         return self._marks[low - self._first : high - self._first + 1]
+
+    def _covers(self, low: int, high: int) -> bool:
+        return self._first <= low and high <= self._last
