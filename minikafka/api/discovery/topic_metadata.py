@@ -7,10 +7,12 @@ another one, whose bytes then serve for them, too.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
 
 from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import NO_LEADER, ListenerView
+from minikafka.api.request_templates import layout_of
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.encoding import compile_element_encoder
@@ -23,12 +25,22 @@ from minikafka.protocol.messages.metadata import (
 from minikafka.protocol.types import EncodedArray
 
 _VERSION_OF_LISTENER_ERRORS = 6
-_WORK_PER_STEP = 800
-"""About 1 ms, counted in partitions that are like another one."""
-_WORK_OF_ENCODING = 8
+_WORK_PER_STEP = 2000
+"""About 1 ms, counted in partitions that are like the one before."""
+_WORK_OF_FINDING = 2
+_WORK_OF_ENCODING = 20
 _INDEX = slice(2, 6)
 """Where an encoded partition has its index, in every version."""
 _MAX_VARIANTS = 8
+
+
+class _Alike(NamedTuple):
+    """A partition that equals this one is encoded by `pack(before, index, after)`."""
+
+    partition: PartitionImage
+    pack: Callable[[bytes, int, bytes], bytes]
+    before: bytes
+    after: bytes
 
 
 class TopicMetadata:
@@ -41,6 +53,7 @@ class TopicMetadata:
         self.view = ListenerView(context)
         self._context = context
         self._operations = operations
+        self._alike: dict[tuple[int, ...], _Alike] = {}
         self._encode_topic, self._encode_partition = (
             compile_element_encoder(MetadataResponse, element, context.version)
             for element in (MetadataResponseTopic, MetadataResponsePartition)
@@ -72,23 +85,22 @@ class TopicMetadata:
 
         It ends early if a broker has changed meanwhile.
         """
-        work = 0
-        alike: dict[tuple[int, ...], tuple[PartitionImage, bytes, bytes]] = {}
+        work, last = 0, None
         for current in topics:
             if self._is_known(current):
                 continue
             topic, partitions = current.copy(), EncodedArray()
-            for index, partition in sorted(topic.partitions.items()):
-                like = alike.get(key := (partition.partition_epoch, *partition.replicas))
-                if like is not None and like[0] == partition:
-                    partitions.append(like[1] + index.to_bytes(4) + like[2])
-                    work += 1
-                else:
-                    described = _partition(self._context, index, partition, self.view)
-                    self._encode_partition(described, partitions.append)
-                    data = partitions[-1]
-                    alike[key] = partition, data[: _INDEX.start], data[_INDEX.stop :]
-                    work += _WORK_OF_ENCODING
+            for index in sorted(topic.partitions):
+                if (partition := topic.partitions[index]) != last:
+                    last, key = partition, (partition.partition_epoch, *partition.replicas)
+                    like = self._alike.get(key)
+                    if like is None or like.partition != partition:
+                        like = self._alike[key] = self._encode_like(partition)
+                        work += _WORK_OF_ENCODING
+                    _, pack, before, after = like
+                    work += _WORK_OF_FINDING
+                partitions.append(pack(before, index, after))
+                work += 1
                 if work >= _WORK_PER_STEP:
                     work = 0
                     yield True
@@ -103,6 +115,12 @@ class TopicMetadata:
             )
             self._known[topic.name] = topic, self.encode([answer])[0]
 
+    def _encode_like(self, partition: PartitionImage) -> _Alike:
+        encoded: list[bytes] = []
+        self._encode_partition(_partition(self._context, partition, self.view), encoded.append)
+        before, after = encoded[0][: _INDEX.start], encoded[0][_INDEX.stop :]
+        return _Alike(partition, layout_of(f">{len(before)}si{len(after)}s").pack, before, after)
+
     def _is_known(self, topic: TopicImage) -> bool:
         if topic.name not in self._known:
             return False
@@ -112,7 +130,7 @@ class TopicMetadata:
 
 
 def _partition(
-    context: RequestContext, index: int, partition: PartitionImage, view: ListenerView
+    context: RequestContext, partition: PartitionImage, view: ListenerView
 ) -> MetadataResponsePartition:
     replicas, isr = partition.replicas, partition.isr
     if context.version == 0:
@@ -122,7 +140,6 @@ def _partition(
     leader = view.leader(partition)
     return MetadataResponsePartition(
         error_code=int(_partition_error(context, partition, leader, replicas, isr, view)),
-        partition_index=index,
         leader_id=leader,
         leader_epoch=partition.leader_epoch,
         replica_nodes=replicas,
