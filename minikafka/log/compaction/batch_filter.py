@@ -75,7 +75,9 @@ def filter_batch(
     is_append_time = header.attributes & TIMESTAMP_TYPE_BIT
     timestamp = header.max_timestamp if is_append_time else found.max_timestamp
     body = compress(header.codec, b"".join(parts))
-    return timestamp, replace_records(header, body, found.kept_count, timestamp, new_horizon_ms)
+    batch = replace_records(header, body, found.kept_count, timestamp, new_horizon_ms)
+    yield 0
+    return timestamp, batch
 
 
 def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[Candidates]:

@@ -32,7 +32,7 @@ _DIGEST_BYTES = 47  # with its header the most that fits into an allocation of 8
 RECENT_KEYS_MAX = 20_000
 _SHARDS = 256
 _MASK = _SHARDS - 1
-_ENTRIES_PER_STEP = 400
+_ENTRIES_PER_STEP = 300
 _unpack_head = Struct("7B").unpack_from  # no record is shorter
 
 
@@ -80,7 +80,10 @@ class OffsetMap:
             if like is not None and 0 <= like.key_length < _DIGEST_BYTES:
                 count, size, key_end, key_length = like
                 keys = _key_layout(count, size, key_end, key_length).unpack_from(data, at)
-                self._recent.update(zip(keys, offsets, strict=False))
+                pairs = zip(keys, offsets, strict=False)
+                for _ in range(0, count, _ENTRIES_PER_STEP):
+                    yield
+                    self._recent.update(islice(pairs, _ENTRIES_PER_STEP))
                 at += count * size
             else:
                 count = min(len(offsets), _KEYS_PER_STEP)

@@ -15,6 +15,9 @@ IDLE_TURN_NS = 60_000
 OTHERS_PER_SLICE = 4
 """A slice lasts a quarter of the time that others have just had: the cleaner adds little to a short
 wait, and still gets a fifth of a saturated loop."""
+QUIET_AFTER_NS = 5_000_000
+QUIET_SLICE_NS = 500_000
+"""While nobody has been served for that long, slices are longer: idle turns cost a tenth."""
 STEPS_PER_SLICE = 500
 """A bound besides time, for the simulation, where time stands still during a turn of the loop."""
 
@@ -25,7 +28,7 @@ class CleanerPace:
     def __init__(self, bytes_per_s: float = math.inf) -> None:
         self._bytes_per_s = bytes_per_s
         self._time_ns = WALL_TIME_NS.get()
-        self._started = self._time_ns()
+        self._started = self._last_served = self._time_ns()
         self._slice_end = self._started + MIN_SLICE_NS
         self._moved_bytes = 0
         self._steps = 0
@@ -42,10 +45,11 @@ class CleanerPace:
         await let_loop_poll()
         if (now := self._time_ns()) - began > IDLE_TURN_NS:
             await yield_to_loop()  # for what their requests have set off
-            now = self._time_ns()
+            now = self._last_served = self._time_ns()
         ahead_s = self._moved_bytes / self._bytes_per_s - (now - self._started) / 1e9
         if ahead_s > 0:
             await asyncio.sleep(ahead_s)
-        slice_ns = min(max((now - began) // OTHERS_PER_SLICE, MIN_SLICE_NS), MAX_SLICE_NS)
+        least_ns = QUIET_SLICE_NS if now - self._last_served > QUIET_AFTER_NS else MIN_SLICE_NS
+        slice_ns = min(max((now - began) // OTHERS_PER_SLICE, least_ns), MAX_SLICE_NS)
         self._slice_end = self._time_ns() + slice_ns
         self._steps = 0

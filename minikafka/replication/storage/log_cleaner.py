@@ -1,8 +1,8 @@
 """The log cleaner: compacts the log with the largest dirty ratio, then the next one.
 
 Every `log.cleaner.backoff.ms`, by the age clock, it looks for logs that are due and compacts them
-one after the other (`minikafka.log.compaction`). It runs on the loop that serves requests, about a
-tenth of a millisecond at a time (`cleaner_pace`, ADR 22).
+one after the other (`minikafka.log.compaction`). It runs on the loop that serves requests, a
+fraction of a millisecond at a time (`cleaner_pace`, ADR 22).
 
 A log that cannot be compacted is left alone until the next start, after one line that says why.
 """

@@ -4,7 +4,13 @@ import asyncio
 
 import pytest
 
-from minikafka.replication.storage.cleaner_pace import IDLE_TURN_NS, CleanerPace
+from minikafka.replication.storage.cleaner_pace import (
+    IDLE_TURN_NS,
+    MIN_SLICE_NS,
+    QUIET_AFTER_NS,
+    QUIET_SLICE_NS,
+    CleanerPace,
+)
 from minikafka.runtime.clock import WALL_TIME_NS
 
 
@@ -24,3 +30,25 @@ async def test_what_a_request_sets_off_comes_before_the_next_slice(request_ns, e
     loop.call_soon(request)
     await pace.rest()
     assert done == expected
+
+
+async def test_slices_are_long_on_a_quiet_broker_until_a_request_comes():
+    now_ns = [0]
+
+    def pass_time(ns):
+        now_ns[0] += ns
+
+    async def next_slice_ns():
+        await pace.rest()
+        began = now_ns[0]
+        while not pace.is_over(0):
+            pass_time(10_000)
+        return now_ns[0] - began
+
+    WALL_TIME_NS.set(lambda: now_ns[0])
+    pace = CleanerPace()
+    assert await next_slice_ns() == MIN_SLICE_NS
+    pass_time(QUIET_AFTER_NS)
+    assert await next_slice_ns() == QUIET_SLICE_NS
+    asyncio.get_running_loop().call_soon(pass_time, 2 * IDLE_TURN_NS)
+    assert [await next_slice_ns(), await next_slice_ns()] == [MIN_SLICE_NS] * 2
