@@ -100,9 +100,9 @@ def _topic(image: MetadataImage, record: topic_record.TopicRecord) -> None:
 
 
 def _partition(image: MetadataImage, record: partition_record.PartitionRecord) -> None:
-    topic = image.topics_by_id[record.topic_id]
+    partitions = image.topics_by_id[record.topic_id].partitions
     # By position, which takes half the time: thousands come in one turn of the loop.
-    topic.partitions[record.partition_id] = PartitionImage(
+    partition = PartitionImage(
         record.replicas,
         record.isr,
         record.leader,
@@ -115,6 +115,9 @@ def _partition(image: MetadataImage, record: partition_record.PartitionRecord) -
         record.last_known_elr or [],
         record.leader_recovery_state,
     )
+    # On one broker all are equal: as one object they cost no memory, and compare at once.
+    before = partitions.get(record.partition_id - 1, partition)
+    partitions[record.partition_id] = before if before == partition else partition
 
 
 def _config(image: MetadataImage, record: config_record.ConfigRecord) -> None:

@@ -26,7 +26,7 @@ from minikafka.protocol.types import EncodedArray
 
 _VERSION_OF_LISTENER_ERRORS = 6
 _WORK_PER_STEP = 2000
-"""About 1 ms, counted in partitions that are like the one before."""
+"""About 1 ms, counted in partitions that are the same as the one before."""
 _WORK_OF_FINDING = 2
 _WORK_OF_ENCODING = 20
 _INDEX = slice(2, 6)
@@ -91,7 +91,7 @@ class TopicMetadata:
                 continue
             topic, partitions = current.copy(), EncodedArray()
             for index in sorted(topic.partitions):
-                if (partition := topic.partitions[index]) != last:
+                if (partition := topic.partitions[index]) is not last:
                     last, key = partition, (partition.partition_epoch, *partition.replicas)
                     like = self._alike.get(key)
                     if like is None or like.partition != partition:
