@@ -3,7 +3,7 @@
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -29,6 +29,12 @@ SETTINGS = {
     # Apache Kafka would remove no deleted topic in its first 30 s.
     "log.initial.task.delay.ms": "1000",
 }
+
+
+def turns(contestants: Iterable[str], number: int) -> list[str]:
+    """The order in a round: it alternates, with the subject between floor and reference."""
+    order = [FLOOR, *contestants]
+    return order[::-1] if number % 2 else order
 
 
 class Comparison:
@@ -57,7 +63,11 @@ class Comparison:
     def _on_fresh_brokers(self, scenarios: Sequence[Scenario]) -> None:
         """Every round starts a broker on empty storage, which runs all scenarios."""
         for number in range(self.rounds):
-            for name, _ in self._order(number):
+            for name in turns(self.contestants, number):
+                if name == FLOOR:
+                    for scenario in scenarios:
+                        self._floor_round(scenario)
+                    continue
                 broker = self._broker(name, f"{name}-{number}", scenarios)
                 try:
                     if scenarios[0].name != "start":
@@ -67,8 +77,6 @@ class Comparison:
                         self._round(scenario, name, broker)
                 finally:
                     broker.kill()
-            for scenario in scenarios:
-                self._floor_round(scenario)
 
     def _on_lasting_brokers(self, scenarios: Sequence[Scenario]) -> None:
         """Both brokers keep running; one is idle while the other is measured."""
@@ -78,9 +86,11 @@ class Comparison:
                     scenario.prepare(broker)
                     self._warm_up(scenario, name, broker)
                 for number in range(self.rounds):
-                    for name, _ in self._order(number):
-                        self._round(scenario, name, brokers[name])
-                    self._floor_round(scenario)
+                    for name in turns(self.contestants, number):
+                        if name == FLOOR:
+                            self._floor_round(scenario)
+                        else:
+                            self._round(scenario, name, brokers[name])
                 for broker in brokers.values():
                     scenario.finish(broker)
 
@@ -103,11 +113,6 @@ class Comparison:
         software = self.contestants[name]
         settings = SETTINGS | dict(item for each in scenarios for item in each.settings)
         return RunningBroker(self.directory / directory, settings, software, packages=packages)
-
-    def _order(self, number: int) -> list[tuple[str, Software]]:
-        """The order of the brokers alternates."""
-        order = list(self.contestants.items())
-        return order[::-1] if number % 2 else order
 
     def _warm_up(self, scenario: Scenario, name: str, broker: RunningBroker) -> None:
         """Rounds that are not reported, until two in a row are no faster: a JVM needs some."""

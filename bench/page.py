@@ -29,7 +29,8 @@ def comparison_page(
         *load_notices(other_load_cores),
         *_cpu_charts(scenarios, results),
         Heading("Measurements"),
-        f"Medians of {rounds} rounds. The ratio is the first broker's figure over the second's. "
+        f"Medians of {rounds} rounds. The ratio is the first broker's figure over the second's, "
+        "taken in each round. "
         "The floor is what this machine needs to move the same bytes and do nothing else. "
         "`bench/README.md` describes the scenarios.",
         Table({key: key for key in heading}, [dict(zip(heading, x, strict=True)) for x in lines]),

@@ -22,6 +22,16 @@ def median(rounds: list[dict[str, float]], key: str) -> float:
     return statistics.median(figures[key] for figures in rounds)
 
 
+def ratio(rounds: list[dict[str, float]], others: list[dict[str, float]], key: str) -> float | None:
+    """The median of the ratios of each round; None if the others have no such figure above 0.
+
+    A machine's speed changes between rounds, so two medians may be of different speeds.
+    """
+    pairs = zip(rounds, others, strict=False)
+    ratios = [own[key] / other[key] for own, other in pairs if other.get(key, 0) > 0]
+    return statistics.median(ratios) if ratios else None
+
+
 def _show(value: float | None) -> str:
     if value is None:
         return "–"
@@ -30,40 +40,43 @@ def _show(value: float | None) -> str:
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
-def _promise(figure: Figure, own: float, ratio: float | None, floor: float | None) -> str:
+def _promise(figure: Figure, own: float, to_other: float | None, to_floor: float | None) -> str:
     """What was promised and whether this run kept it."""
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
     if figure.ratio_at_most is not None:
         promise = f"≤ {figure.ratio_at_most} ×"
-        is_kept = ratio is not None and ratio <= figure.ratio_at_most
-        is_near_floor = floor is not None and own <= floor * NEAR_FLOOR
+        is_kept = to_other is not None and to_other <= figure.ratio_at_most
+        is_near_floor = to_floor is not None and to_floor <= NEAR_FLOOR
     elif figure.ratio_at_least is not None:
         promise = f"≥ {figure.ratio_at_least} ×"
-        is_kept = ratio is not None and ratio >= figure.ratio_at_least
-        is_near_floor = floor is not None and own >= floor / NEAR_FLOOR
+        is_kept = to_other is not None and to_other >= figure.ratio_at_least
+        is_near_floor = to_floor is not None and to_floor >= 1 / NEAR_FLOOR
     else:
         return ""
-    if is_kept or is_near_floor:
-        return f"{promise} {'ok' if is_kept else 'ok: near the floor'}"
-    return f"{promise} {'?' if ratio is None else 'MISSED'}"
+    if is_kept:
+        return f"{promise} ok"
+    if is_near_floor:
+        return f"{promise} ok: {_show(to_floor)} × floor"
+    return f"{promise} {'?' if to_other is None else 'MISSED'}"
 
 
 def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> str:
-    """One line per figure; the ratio is the first contestant's median over the second's."""
+    """One line per figure; the ratio is of the first contestant to the second."""
     rows = [["scenario", "figure", "unit", *names, "ratio", FLOOR, "spread", "promise"]]
     for scenario in scenarios:
         label = scenario.name
         for figure in scenario.figures:
             rounds = [results[scenario.name][name] for name in names]
             values = [median(of, figure.key) for of in rounds]
-            ratio = values[0] / values[1] if len(values) > 1 and values[1] > 0 else None
+            to_other = ratio(rounds[0], rounds[1], figure.key) if len(rounds) > 1 else None
             own = sorted(figures[figure.key] for figures in rounds[0])
             spread = f"{_show(own[0])}–{_show(own[-1])}"
-            floors = results[scenario.name].get(FLOOR)
+            floors = results[scenario.name].get(FLOOR, [])
             floor = median(floors, figure.key) if floors and figure.key in floors[0] else None
-            promise = "" if BASELINE in names else _promise(figure, values[0], ratio, floor)
-            cells = [_show(value) for value in (*values, ratio, floor)]
+            to_floor = ratio(rounds[0], floors, figure.key)
+            promise = "" if BASELINE in names else _promise(figure, values[0], to_other, to_floor)
+            cells = [_show(value) for value in (*values, to_other, floor)]
             rows.append([label, figure.label, figure.unit, *cells, spread, promise])
             label = ""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]

@@ -12,7 +12,7 @@ from harness.broker import Software
 from harness.cluster import RunningCluster
 
 from bench.cluster.scenario import ClusterScenario
-from bench.comparison import BASELINE, FLOOR, Results
+from bench.comparison import BASELINE, FLOOR, Results, turns
 from minikafka.experiments.lab import machine_memory
 
 NODES = 3
@@ -51,7 +51,9 @@ class ClusterComparison:
     def _on_fresh_nodes(self, scenario: ClusterScenario) -> None:
         """Every round starts new nodes on empty disks."""
         for number in range(self._rounds):
-            for name, _ in self._order(number):
+            for name in turns(self._contestants, number):
+                if name == FLOOR:
+                    continue
                 place = self._directory / f"{scenario.name}-{name}-{number}"
                 cluster = self._cluster(name, place)
                 try:
@@ -71,11 +73,11 @@ class ClusterComparison:
                         scenario.run(cluster)
                     self._say(f"{scenario.name:16} {name:12} is warm")
                 for number in range(self._rounds):
-                    for name, _software in self._order(number):
-                        self._round(scenario, name, clusters[name])
-                    machine_memory.touch(scenario.new_memory_bytes, self._directory)
-                    if (figures := scenario.run_floor(self._directory)) is not None:
-                        self.results[scenario.name][FLOOR].append(figures)
+                    for name in turns(self._contestants, number):
+                        if name == FLOOR:
+                            self._floor_round(scenario)
+                        else:
+                            self._round(scenario, name, clusters[name])
 
     @contextmanager
     def _running(self) -> Iterator[dict[str, RunningCluster]]:
@@ -98,10 +100,10 @@ class ClusterComparison:
                 node.packages = self._baseline
         return cluster
 
-    def _order(self, number: int) -> list[tuple[str, Software]]:
-        """The order of the clusters alternates."""
-        order = list(self._contestants.items())
-        return order[::-1] if number % 2 else order
+    def _floor_round(self, scenario: ClusterScenario) -> None:
+        machine_memory.touch(scenario.new_memory_bytes, self._directory)
+        if (figures := scenario.run_floor(self._directory)) is not None:
+            self.results[scenario.name][FLOOR].append(figures)
 
     def _round(self, scenario: ClusterScenario, name: str, cluster: RunningCluster) -> None:
         machine_memory.touch(scenario.new_memory_bytes, self._directory)
