@@ -31,6 +31,7 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
         for scenario in (each for each in chosen if each.fresh):
             # Each on storage of its own.
             contest.directory = Path(scratch, scenario.name)
+            contest.directory.mkdir()
             contest.run([scenario])
     names = list(competing)
     print(report.table(chosen, contest.results, names))
