@@ -80,7 +80,7 @@ test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100
 bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML page; about ten minutes
 	$(BIN)/python -m bench --report $(BENCH_ARGS)
 
-answers: $(VENV)/.bench  ## renew docs/answers, on a quiet machine; about six minutes
+answers: $(VENV)/.bench  ## renew docs/answers, on a quiet machine; 6 to 14 minutes
 	$(BIN)/minikafka bench run $(or $(ANSWERS),all) --full --results docs/answers/runs
 	$(BIN)/minikafka bench report --results docs/answers/runs --markdown docs/answers --strict
 
