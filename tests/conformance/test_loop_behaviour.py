@@ -174,15 +174,16 @@ async def a_cancelled_callback_does_not_run() -> None:
 
 async def callbacks_run_in_the_context_given() -> None:
     variable: contextvars.ContextVar[str] = contextvars.ContextVar("variable", default="none")
-    seen: dict[str, str] = {}  # by name, for on a busy machine the timer may be due first
+    seen: list[str] = []
     context = contextvars.copy_context()
     context.run(variable.set, "given")
     loop = asyncio.get_running_loop()
-    loop.call_soon(lambda: seen.update(soon=variable.get()), context=context)
-    loop.call_later(0.002, lambda: seen.update(later=variable.get()), context=context)
-    loop.call_soon(lambda: seen.update(plain=variable.get()))
+    loop.call_soon(lambda: seen.append(variable.get()), context=context)
+    loop.call_soon(lambda: seen.append(variable.get()))
+    await until(lambda: len(seen) == 2)  # on a busy machine the timer could overtake them
+    loop.call_later(0.002, lambda: seen.append(variable.get()), context=context)
     await until(lambda: len(seen) == 3)
-    assert seen == {"soon": "given", "later": "given", "plain": "none"}
+    assert seen == ["given", "none", "given"]
 
 
 async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
