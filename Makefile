@@ -4,7 +4,7 @@ PYTHON ?= $(firstword $(foreach name,python3 python3.13 python3.12 python3.11 py
 	$(shell $(name) -c 'import sys; print("$(name)" if sys.version_info >= (3, 11) else "")' 2>/dev/null)))
 VENV := .venv
 BIN := $(VENV)/bin
-INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check
+INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check $(PIP_ARGS)
 PYTEST := $(BIN)/python -m pytest --quiet
 
 # Every test process reads what the first of them has compiled.
@@ -40,7 +40,8 @@ foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
 
 interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absent is a failure
-	$(PYTEST) -m 'interop and not mixed and not kills' -n 3 --dist loadfile tests/interop $(PYTEST_ARGS)
+	$(PYTEST) -m 'interop and not mixed and not kills' -n 3 --dist loadfile --no-loadscope-reorder \
+		tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
 robustness: $(VENV)/.test  ## 100,000 bad requests over all APIs

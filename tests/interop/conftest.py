@@ -9,6 +9,15 @@ from harness.broker import RunningBroker
 from harness.clients import THEIR_WARNINGS
 
 HERE = Path(__file__).parent
+LONGEST = {
+    "test_both_ways",
+    "test_compaction",
+    "test_members_in_a_cluster",
+    "test_members_of_every_client",
+    "test_stdlib_groups",
+    "test_stdlib_lines",
+}
+"""These files go first, so that all processes end together."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -16,6 +25,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if item.path.is_relative_to(HERE):
             item.add_marker(pytest.mark.interop)
             item.add_marker(THEIR_WARNINGS)
+    items.sort(key=lambda item: item.path.parent != HERE or item.path.stem not in LONGEST)
 
 
 @pytest.fixture(scope="session", autouse=True)
