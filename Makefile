@@ -13,8 +13,10 @@ unexport PYTHONDONTWRITEBYTECODE
 .NOTPARALLEL:
 .PHONY: help run test check format foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
 
+##@ Every day
+
 help:  ## what there is to make
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
+	@sed -n -e 's/^##@ \(.*\)/\1:/p' -e 's/^\([a-z-]*\):.*## /  \1\t/p' Makefile | expand -t 20
 
 run: $(VENV)/.run  ## a broker on 127.0.0.1:9092 with its data in ./data
 	@exec $(BIN)/minikafka-broker --banner --override log.dirs=./data \
@@ -27,14 +29,22 @@ check: $(VENV)/.check  ## format, lint, types, layering, tidiness
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
-	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -p robustness -p sdk_trials -p sdk_endurance -p cluster_kills -p tool_comparison -m tidy_rules -m test_tidy
-	PYTHONPATH=tests $(BIN)/python -m typed_examples
+	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison)
+	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	$(BIN)/lint-imports
 	$(PYTEST) tests/test_tidy.py
 
 format: $(VENV)/.check  ## lay out the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero --quiet .
 	$(BIN)/ruff format .
+
+clean:  ## everything that was made, but not ./data
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf bench/results build dist
+	find . -name __pycache__ -type d -prune -exec rm -rf {} +
+
+##@ Before a merge (with check and test, this is .ci/run)
 
 foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
@@ -44,17 +54,19 @@ interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absen
 		tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
+##@ Long runs, minutes to half an hour each (see tests/README.md)
+
 robustness: $(VENV)/.test  ## 100,000 bad requests over all APIs
-	PYTHONPATH=tests $(BIN)/python -m robustness --frames 100000 $(ROBUSTNESS_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.robustness --frames 100000 $(ROBUSTNESS_ARGS)
 
 trials: $(VENV)/.test  ## every await of the SDK while its broker is killed, stopped or unreachable, 67 times each
-	PYTHONPATH=tests $(BIN)/python -m sdk_trials --trials 67 $(TRIALS_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_trials --trials 67 $(TRIALS_ARGS)
 
 sdk-failovers: $(VENV)/.test  ## 30 nodes killed under the SDK's clients; every record is counted
-	PYTHONPATH=tests $(BIN)/python -m sdk_endurance.failovers $(FAILOVERS_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_endurance.failovers $(FAILOVERS_ARGS)
 
 soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for leaks
-	PYTHONPATH=tests $(BIN)/python -m sdk_endurance.soak $(SOAK_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_endurance.soak $(SOAK_ARGS)
 
 mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
 	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
@@ -64,19 +76,21 @@ setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafk
 	$(PYTEST) -n 6 --dist worksteal tests/setting_effects/on_processes.py $(PYTEST_ARGS)
 
 tools: foreign  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
-	PYTHONPATH=tests $(BIN)/python -m tool_comparison $(TOOLS_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
 
 cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut off under load; as root for the cuts
-	PYTHONPATH=tests $(BIN)/python -m cluster_kills --faults kills --cycles 50 --records 1000000
-	PYTHONPATH=tests $(BIN)/python -m cluster_kills --faults pauses
-	PYTHONPATH=tests $(BIN)/python -m cluster_kills --faults cuts
+	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000
+	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults pauses
+	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults cuts
 
 exactly-once: foreign  ## three transactional services while three nodes are killed in turn; ten minutes
 	$(PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
 test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100 runs with eight workers
-	PYTHONPATH=tests $(BIN)/python -m testing.installations $(KIT_PYTHONS)
-	PYTHONPATH=tests $(BIN)/python -m testing.parallel_runs
+	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
+
+##@ Measurements
 
 bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML page; about ten minutes
 	$(BIN)/python -m bench --report $(BENCH_ARGS)
@@ -84,11 +98,6 @@ bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML pag
 answers: $(VENV)/.bench  ## renew docs/answers, on a quiet machine; 6 to 14 minutes
 	$(BIN)/minikafka bench run $(or $(ANSWERS),all) --full --results docs/answers/runs
 	$(BIN)/minikafka bench report --results docs/answers/runs --markdown docs/answers --strict
-
-clean:  ## everything that was made, but not ./data
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
-	rm -rf bench/results build dist
-	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(VENV)/.made:
 	@test -n "$(PYTHON)" || { echo "minikafka needs Python 3.11 or newer"; exit 1; }

@@ -5,8 +5,8 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
-import tidy_rules as rules
-from tidy_rules import Module, Offence, Project, Rule
+from harness import tidy_rules as rules
+from harness.tidy_rules import Module, Offence, Project, Rule
 
 ROOT = Path(__file__).parents[1]
 NOT_OURS = {".git", ".venv", "data", "dist", "build", "results", "__pycache__"}

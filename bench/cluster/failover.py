@@ -6,10 +6,10 @@ from collections.abc import Callable
 from itertools import pairwise
 from typing import ClassVar
 
-from cluster_kills.writer import Writer
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.peer import Peer, Topic, batch_of
+from long_runs.cluster_kills.writer import Writer
 
 from bench.cluster.scenario import ClusterScenario, Roles
 from bench.scenario import Figure, Figures

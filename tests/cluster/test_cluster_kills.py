@@ -4,10 +4,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from cluster_kills.faults import KILLS
-from cluster_kills.run import run
-from cluster_kills.verdict import Ledger, Verdict
 from harness.cluster import RunningCluster
+from long_runs.cluster_kills.faults import KILLS
+from long_runs.cluster_kills.run import run
+from long_runs.cluster_kills.verdict import Ledger, Verdict
 
 COUNT = 1000
 

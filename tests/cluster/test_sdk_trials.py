@@ -1,18 +1,18 @@
 """Every await of the SDK ends in time when its broker is killed, stopped or unreachable.
 
-`python -m sdk_trials` is the long form; here each awaitable has few trials, and a machine that is
-too slow for its own timers is not held against the SDK.
+`python -m long_runs.sdk_trials` is the long form; here each awaitable has few trials, and a
+machine that is too slow for its own timers is not held against the SDK.
 """
 
 from random import Random
 
 import pytest
 from harness.broker import RunningBroker
-from sdk_trials.awaitables import public_awaitables
-from sdk_trials.outage import Failure
-from sdk_trials.rounds import Moment, run_round
-from sdk_trials.table import TRIALS, covered
-from sdk_trials.world import World
+from long_runs.sdk_trials.awaitables import public_awaitables
+from long_runs.sdk_trials.outage import Failure
+from long_runs.sdk_trials.rounds import Moment, run_round
+from long_runs.sdk_trials.table import TRIALS, covered
+from long_runs.sdk_trials.world import World
 
 ALLOWED_S = 0.2
 

@@ -1,6 +1,6 @@
 """What peers may cost a running broker that are broken, hostile or just slow.
 
-The large form of the first test is `PYTHONPATH=tests python -m robustness --frames 100000`.
+The large form of the first test is `make robustness`.
 """
 
 import contextlib
@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, framed
-from robustness import process
-from robustness.trial import Trial, serve_normally
+from long_runs.robustness import process
+from long_runs.robustness.trial import Trial, serve_normally
 
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from harness.broker import target
 from harness.java_programs import ToolHost
-from tool_comparison.recorded import differences, read
-from tool_comparison.story import tell
+from long_runs.tool_comparison.recorded import differences, read
+from long_runs.tool_comparison.story import tell
 
 
 def test_tools_tell_the_same_of_a_cluster(tmp_path: Path) -> None:

@@ -1,10 +1,10 @@
 """The test of the tests: bugs planted into the log are found by its crashes and flipped bits."""
 
 import pytest
-from crashes.scenarios import scenario
-from crashes.trial import every_crash
-from crashes.world import Broken
-from flips.run import run
+from long_runs.crashes.scenarios import scenario
+from long_runs.crashes.trial import every_crash
+from long_runs.crashes.world import Broken
+from long_runs.flips.run import run
 from mutants.log_mutants import CRASHES, FLIPS
 
 _SEEDS = {

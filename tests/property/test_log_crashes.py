@@ -1,16 +1,16 @@
 """The log loses nothing that was flushed and always opens, wherever it crashes.
 
 Scenarios run on a simulated disk once for each of their file operations and crash there; the long
-run is `PYTHONPATH=tests python -m crashes`.
+run is `PYTHONPATH=tests python -m long_runs.crashes`.
 """
 
 import asyncio
 
 import pytest
-from crashes.scenarios import STEPS, scenario
-from crashes.trial import every_crash
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
+from long_runs.crashes.scenarios import STEPS, scenario
+from long_runs.crashes.trial import every_crash
 
 
 @pytest.mark.parametrize("every_append", [True, False], ids=["fsync", "page cache"])

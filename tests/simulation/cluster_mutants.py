@@ -1,7 +1,7 @@
 """Planted bugs of clusters: each breaks one rule of raft, replication, controller or coordinators.
 
 A mutant is applied with pytest's monkeypatch; simulated clusters have to find it within a number
-of seeds: `PYTHONPATH=tests python -m simulation.find_mutants`.
+of seeds: `PYTHONPATH=tests python -m long_runs.find_mutants`.
 
 A leader that ignores the leader epoch which a follower names is not among them: since followers
 say the epoch of their last batch too (KIP-595), and a new leader comes out of the ISR for which the

@@ -1,10 +1,10 @@
 """The test of the checkers: planted bugs are found.
 
-Those that need many seeds of a cluster are left to `python -m simulation.find_mutants`.
+Those that need many seeds of a cluster are left to `python -m long_runs.find_mutants`.
 """
 
 import pytest
-from simulation.find_mutants import MUTANTS
+from long_runs.find_mutants import MUTANTS
 
 pytestmark = pytest.mark.usefixtures("quiet")
 

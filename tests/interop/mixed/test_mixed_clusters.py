@@ -11,11 +11,11 @@ from pathlib import Path
 
 import confluent_kafka
 import pytest
-from cluster_kills.run import PARTITIONS, TOPIC
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
-from harness.loaded_cluster import Load, loaded
+from long_runs.cluster_kills.loaded_cluster import Load, loaded
+from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 
 OURS = target()
 APACHE = Software.APACHE

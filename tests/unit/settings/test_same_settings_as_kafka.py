@@ -1,14 +1,14 @@
 """Every setting of Kafka 4.3, and which values it takes, against what Kafka's own classes said.
 
-The package `setting_comparison` has the record and renews it.
+The package `long_runs.setting_comparison` has the record and renews it.
 """
 
 from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from setting_comparison.recorded import read
-from setting_comparison.values import OWN
+from long_runs.setting_comparison.recorded import read
+from long_runs.setting_comparison.values import OWN
 
 from minikafka.settings.alter import Operation, alter_broker
 from minikafka.settings.broker import BrokerSettings, find_setting

@@ -1,0 +1,58 @@
+"""The documented examples in empty projects, with the built wheel and only what each one needs.
+
+PYTHONPATH=tests python -m long_runs.kit.installations [PYTHON ...]
+"""
+
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from testing.projects import CLIENTS, PLAIN, ROOT, Project
+
+
+def check(python: str, wheel: Path, directory: Path) -> None:
+    subprocess.run([python, "-m", "venv", "--without-pip", directory / ".venv"], check=True)
+    project = Project(directory, str(directory / ".venv/bin/python"))
+
+    def pip(*words: str) -> None:
+        project.run(sys.executable, "-m", "pip", "--python", project.python, *words)
+
+    def pytest(*words: str) -> None:
+        result = project.run("pytest", "-q", *words).splitlines()[-1]
+        assert "skipped" not in result
+        assert project.leftovers() == []
+        sys.stdout.write(f"{python}: {' '.join(words)}: {result}\n")
+
+    def marked(marker: str) -> str:
+        source = (directory / "test_async.py").read_text()
+        return project.write(f"test_{marker}.py", f"import pytest\n@pytest.mark.{marker}\n{source}")
+
+    pip("install", str(wheel))
+    for old in ("6.2.5", "7.0.1"):
+        pip("install", f"pytest=={old}")
+        pytest(project.write("test_unrelated.py", "def test_it(): pass"), "test_first.py")
+    pip("install", "--upgrade", "pytest")
+    pytest("-Werror", *PLAIN)
+    imported_first = "import minikafka_client, pytest; raise SystemExit(pytest.main())"
+    project.run(project.python, "-c", imported_first, "-Werror", "test_first.py")
+    pip("install", "--no-compile", "anyio", "trio")
+    pytest(marked("anyio"))
+    pip("install", "pytest-asyncio")
+    pytest("-pno:anyio", "--asyncio-mode=auto", "test_async.py")
+    pytest("-pno:anyio", "--asyncio-mode=strict", marked("asyncio"))
+    for example, package in CLIENTS.items():
+        pip("install", "--no-compile", package)
+        pytest(example)
+
+
+def main(pythons: list[str]) -> None:
+    with tempfile.TemporaryDirectory() as scratch:
+        build = [sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", scratch, str(ROOT)]
+        subprocess.run(build, check=True)
+        for python in pythons:
+            check(python, next(Path(scratch).glob("*.whl")), Path(tempfile.mkdtemp(dir=scratch)))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:] or [sys.executable])

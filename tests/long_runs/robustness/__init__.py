@@ -1,0 +1,1 @@
+"""Bad input by the hundred thousand: see `python -m long_runs.robustness --help`."""

@@ -1,0 +1,125 @@
+"""Runs a mixed load on one broker and looks for what grows or stays behind (Linux only).
+
+    PYTHONPATH=tests python -m long_runs.sdk_endurance.soak --minutes 20
+
+Besides the steady load, clients come and go, which rebalances a group, and records fail. The exit
+code is 1 if memory grows after the first quarter, a task or a descriptor is left, a record is
+miscounted, or an idle producer and consumer together use 0.5 % of a core.
+"""
+
+import argparse
+import asyncio
+import gc
+import logging
+import os
+import statistics
+import sys
+import tempfile
+import time
+from collections import deque
+from pathlib import Path
+from typing import NamedTuple
+
+import uvloop
+from harness.broker import RunningBroker
+
+from long_runs.sdk_endurance.load import Load, say
+from minikafka_client import Admin, Consumer, Producer
+from minikafka_client.observability.metrics import LATENCY_WINDOW
+
+_ALLOWED_GROWTH = 0.02
+_ALLOWED_IDLE_CPU = 0.005
+_VISIT_S = 10
+_IDLE_S = 15
+
+
+class Usage(NamedTuple):
+    rss_kib: int
+    allocated_blocks: int
+    tasks: int
+    descriptors: int
+
+
+def usage() -> Usage:
+    gc.collect()
+    pages = int(Path("/proc/self/statm").read_text().split()[1])
+    descriptors = len(list(Path("/proc/self/fd").iterdir()))
+    rss_kib = pages * os.sysconf("SC_PAGE_SIZE") // 1024
+    # The windows of latency samples are bounded, but those of rare events take hours to fill.
+    windows = (each for each in gc.get_objects() if type(each) is deque)
+    samples = sum(len(each) for each in windows if each.maxlen == LATENCY_WINDOW)
+    return Usage(rss_kib, sys.getallocatedblocks() - samples, len(asyncio.all_tasks()), descriptors)
+
+
+async def visit(bootstrap: str, load: Load, resident: Producer) -> None:
+    """Short-lived clients of each kind, and the rarer paths of a long-lived producer."""
+    service = load.service()
+    running = asyncio.create_task(service.run())
+    async with Admin(bootstrap) as admin, Producer(bootstrap, compression="gzip") as visitor:
+        await admin.describe_topic("plain")
+        for producer in (visitor, resident):
+            producer.post("not a topic", b"fails")
+            producer.post("bulk", b"fails", partition=99)
+            await producer.send_many("bulk", [b"x" * 100] * 2_000)
+    await asyncio.sleep(_VISIT_S)
+    service.stop()
+    await running
+
+
+async def idle_cpu() -> float:
+    before = time.process_time()
+    await asyncio.sleep(_IDLE_S)
+    return (time.process_time() - before) / _IDLE_S
+
+
+def is_flat(samples: list[Usage]) -> bool:
+    """Compares the second quarter of the run with the last."""
+    quarter = max(1, len(samples) // 4)
+    flat = True
+    for name in ("rss_kib", "allocated_blocks"):
+        values = [getattr(each, name) for each in samples]
+        early, late = map(statistics.median, (values[quarter : 2 * quarter], values[-quarter:]))
+        say(f"{name}: {early:.0f} after warm-up, {late:.0f} at the end ({late / early - 1:+.1%})")
+        flat &= late <= early * (1 + _ALLOWED_GROWTH)
+    return flat
+
+
+async def run(bootstrap: str, minutes: float) -> bool:
+    async with Admin(bootstrap):
+        pass  # the loop opens some descriptors of its own with the first connection
+    await asyncio.sleep(0.1)
+    before, began = usage(), time.monotonic()
+    samples: list[Usage] = []
+    async with Producer(bootstrap) as resident:
+        async with Load(bootstrap, width=2, interval_s=0.05) as load:
+            while time.monotonic() - began < 60 * minutes or len(samples) < 2:
+                await visit(bootstrap, load, resident)
+                load.check()
+                samples.append(usage())
+                say(f"{time.monotonic() - began:5.0f} s: {samples[-1]}")
+            await load.settle()
+            say(f"idle CPU, all clients of the load: {await idle_cpu():.2%}")
+        async with Consumer(bootstrap, "plain", group="readers") as consumer:
+            await consumer.next_batch(timeout_ms=2_000)
+            idle = await idle_cpu()
+    say(f"idle CPU, a producer and a group member: {idle:.2%}")
+    await asyncio.sleep(0.1)  # transports close their sockets in a later iteration
+    after = usage()
+    left = (after.tasks - before.tasks, after.descriptors - before.descriptors)
+    say(f"left behind: {left[0]} tasks, {left[1]} descriptors")
+    return all([load.report(), is_flat(samples), idle < _ALLOWED_IDLE_CPU, not any(left)])
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        prog="python -m long_runs.sdk_endurance.soak", description=__doc__
+    )
+    parser.add_argument("--minutes", type=float, default=20)
+    minutes = parser.parse_args().minutes
+    logging.basicConfig(level=logging.ERROR)
+    with tempfile.TemporaryDirectory() as directory, RunningBroker(Path(directory)) as broker:
+        return 0 if uvloop.run(run(broker.bootstrap, minutes)) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

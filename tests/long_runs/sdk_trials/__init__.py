@@ -1,0 +1,1 @@
+"""Every await of the SDK keeps its time while its broker dies: `make trials`."""

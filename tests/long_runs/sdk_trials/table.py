@@ -1,0 +1,6 @@
+"""All trials: importing the modules that make them fills the table."""
+
+from long_runs.sdk_trials import of_admin, of_consumer, of_producer, of_transactions
+from long_runs.sdk_trials.world import TRIALS, covered
+
+__all__ = ["TRIALS", "covered", "of_admin", "of_consumer", "of_producer", "of_transactions"]

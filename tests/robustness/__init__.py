@@ -1,1 +1,0 @@
-"""Bad input by the hundred thousand: see `python -m robustness --help` (with PYTHONPATH=tests)."""
