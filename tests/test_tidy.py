@@ -67,7 +67,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/replication/purgatory.py", rules.exceptions, "Exception", _PARKED),
     ("minikafka/replication/storage/log_cleaner.py", rules.exceptions, "Exception", _PERIODIC),
     ("minikafka/replication/storage/maintenance.py", rules.exceptions, "Exception", _PERIODIC),
-    ("minikafka/cli/main.py", rules.imports, "import_module", "a tool loads when it is called"),
+    ("minikafka/cli/main.py", rules.imports, "", "a tool loads when it is called"),
     ("minikafka/commands.py", rules.imports, "main import main", "Ctrl-C may come during imports"),
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),

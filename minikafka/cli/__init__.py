@@ -1,1 +1,5 @@
-"""The `minikafka` command: tools for people at a terminal."""
+"""The `minikafka` command: tools for people at a terminal.
+
+`main` finds the command in `commands`. What several commands share is in `connecting`, `terminal`
+and `notation`.
+"""

@@ -1,8 +1,7 @@
 """`minikafka <command>`: finds the command, runs it, turns its end into an exit code.
 
-Each tool is two modules: `arguments/<tool>.py` says what may be on its command line and imports
-nothing heavy, so that `--help` answers at once; the module that does the work, and with it the
-SDK, is loaded after the words have been understood.
+Only the package of that command is imported: first its `arguments`, so that `--help` answers at
+once, and when the words have been understood its `command`, and with it the SDK (ADR 16).
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ import os
 import signal
 import sys
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, TextIO
+from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, ToolError
@@ -40,20 +39,19 @@ usage: minikafka <command> [arguments]
 `minikafka <command> --help` tells more.
 """
 
-# command -> (what may be said, what does it), both below minikafka.cli
-_TOOLS: Final = {
-    "up": ("arguments.up", "up"),
-    "produce": ("arguments.produce", "produce"),
-    "consume": ("arguments.consume", "consume"),
-    "topics": ("arguments.topics", "topics"),
-    "groups": ("arguments.groups", "groups"),
-    "transactions": ("arguments.transactions", "transactions"),
-    "configs": ("arguments.configs", "configs"),
-    "cluster": ("arguments.cluster", "cluster"),
-    "storage": ("arguments.storage", "storage"),
-    "dump-log": ("arguments.dump_log", "dump_log.command"),
-    "bench": ("arguments.bench", "bench"),
-}
+_TOOLS: Final = (
+    "up",
+    "produce",
+    "consume",
+    "topics",
+    "groups",
+    "transactions",
+    "configs",
+    "cluster",
+    "storage",
+    "dump-log",
+    "bench",
+)
 
 
 def main(words: Sequence[str] | None = None) -> int:
@@ -67,7 +65,9 @@ def main(words: Sequence[str] | None = None) -> int:
             sys.stdout.write(USAGE_TEXT)
             return OK
         case "broker":
-            return int(_module("minikafka.broker.main").main(rest))
+            from minikafka.broker.main import main as run_broker
+
+            return run_broker(rest)
         case _ if command in _TOOLS:
             return _run_tool(command, rest)
         case _:
@@ -77,13 +77,13 @@ def main(words: Sequence[str] | None = None) -> int:
 
 def _run_tool(command: str, words: Sequence[str]) -> int:
     """Turn every exception of a tool into an exit code and at most one line on stderr."""
-    arguments, worker = _TOOLS[command]
+    package = f"minikafka.cli.commands.{command.replace('-', '_')}"
     _speak_utf8(sys.stdout)
     _speak_utf8(sys.stderr)
     try:
         words = in_our_words(command, words)
-        options = _module(f"minikafka.cli.{arguments}").parser().parse_args(words)
-        code = int(_module(f"minikafka.cli.{worker}").run(options))
+        options = import_module(f"{package}.arguments").parser().parse_args(words)
+        code = int(import_module(f"{package}.command").run(options))
         sys.stdout.flush()
         return code
     except SystemExit as end:  # argparse has said why
@@ -120,10 +120,6 @@ def _speak_utf8(stream: TextIO) -> None:
     reconfigure = getattr(stream, "reconfigure", None)
     if reconfigure is not None:
         reconfigure(encoding="utf-8", errors="surrogateescape")
-
-
-def _module(name: str) -> Any:
-    return import_module(name)
 
 
 if __name__ == "__main__":

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
+from minikafka.cli.commands.storage.first_credentials import first_credentials
 from minikafka.cli.exits import ToolError
-from minikafka.cli.first_credentials import first_credentials
 
 NEWEST = 30
 

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from minikafka.cli import up
+from minikafka.cli.commands.up import command as up
 from minikafka.cli.exits import ToolError
 
 

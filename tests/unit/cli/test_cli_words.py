@@ -2,9 +2,9 @@
 
 import pytest
 
-from minikafka.cli.client_configs import ADMIN, CONSUMER, PRODUCER, client_arguments
+from minikafka.cli.commands.consume.offsets import Range, parse_range
+from minikafka.cli.connecting.client_configs import ADMIN, CONSUMER, PRODUCER, client_arguments
 from minikafka.cli.exits import UsageError
-from minikafka.cli.offsets import Range, parse_range
 from minikafka_client import Admin, Consumer, Producer
 
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from minikafka.cli.arguments.topics import parser
-from minikafka.cli.client_configs import ADMIN, configured_arguments
+from minikafka.cli.commands.topics.arguments import parser
+from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.exits import UsageError
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.cli.standard_input import split_input
+from minikafka.cli.terminal.standard_input import split_input
 
 
 async def parts_of(fd: int, delimiter: bytes = b"\n") -> list[bytes]:

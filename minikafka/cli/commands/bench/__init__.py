@@ -1,0 +1,1 @@
+"""`minikafka bench`: the experiments."""

@@ -1,0 +1,136 @@
+"""`minikafka bench`: list and run the experiments, report their results, profile a broker."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from argparse import Namespace
+from collections.abc import Mapping, Sequence
+from typing import TypeVar
+
+from minikafka.cli.connecting.client_configs import CONNECTION, configured_arguments
+from minikafka.cli.connecting.running import connected, run_async
+from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
+from minikafka.experiments.catalogue import EXPERIMENTS
+from minikafka.experiments.errors import ExperimentError
+from minikafka.experiments.experiment import Experiment, Options
+from minikafka.experiments.lab.target import require_topic_deletion
+from minikafka.experiments.profiling import LOADS, profile
+from minikafka.experiments.report.files import write_html, write_markdown
+from minikafka.experiments.report.markdown import page_markdown
+from minikafka.experiments.report.page import page_of
+from minikafka.experiments.results import Result, load_results
+from minikafka.experiments.runner import (
+    describe_plan,
+    duration_text,
+    interrupt_on_termination,
+    run_all,
+)
+from minikafka_client import Admin
+
+T = TypeVar("T")
+
+
+def run(options: Namespace) -> int:
+    """Run the action that was asked for."""
+    actions = {"list": _list, "run": _run, "report": _report, "profile": _profile}
+    try:
+        return actions[options.action](options)
+    except ExperimentError as error:
+        raise ToolError(str(error)) from error
+
+
+def _list(options: Namespace) -> int:
+    print(f"{'EXPERIMENT':17}{'QUICK':>6}{'FULL':>7}  QUESTION")
+    for each in EXPERIMENTS:
+        name = each.name + (" *" if each.runs_on_any_cluster else "")
+        quick, full = duration_text(each.quick_s), duration_text(each.full_s)
+        print(f"{name:17}{quick:>6}{full:>7}  {each.question.replace('`', '')}")
+    print("* can also measure any cluster, with --bootstrap-server\n\nLOAD TO PROFILE")
+    for name, load in LOADS.items():
+        print(f"{name:17}{load.description}")
+    return OK
+
+
+def _run(options: Namespace) -> int:
+    client_options = configured_arguments(options, CONNECTION)
+    bootstrap = client_options.pop("bootstrap", options.bootstrap_server)
+    experiments = _select(options.names, by_address=bootstrap is not None)
+
+    async def reach() -> int:
+        async with connected(Admin(bootstrap, **client_options), bootstrap) as admin:
+            await require_topic_deletion(admin)
+            return OK
+
+    if bootstrap is None and (client_options or options.command_config):
+        raise UsageError("-X and -F are for the cluster that --bootstrap-server names")
+    if bootstrap is not None and (code := run_async(reach())):
+        return code
+    how = Options(options.full, bootstrap, client_options)
+    print(describe_plan(experiments, how), file=sys.stderr)
+    with interrupt_on_termination():
+        results = run_all(experiments, how, options.results, sys.stderr)
+    for page in map(page_of, results):
+        print(page_markdown(page) if len(experiments) == 1 else f"{page.title}\n  {page.summary}")
+    if results:
+        where = shlex.quote(str(options.results))
+        print(f"With pictures: minikafka bench report --results {where}", file=sys.stderr)
+    return FAILED if len(results) < len(experiments) else _verdict(results, options)
+
+
+def _select(names: Sequence[str], *, by_address: bool) -> list[Experiment]:
+    known = {each.name: each for each in EXPERIMENTS}
+    named = [_look_up("experiment", name, known) for name in dict.fromkeys(names) if name != "all"]
+    possible = [each for each in EXPERIMENTS if each.runs_on_any_cluster or not by_address]
+    for each in named:
+        if each not in possible:
+            raise UsageError(
+                f"{each.name} must control its brokers: run it without --bootstrap-server, "
+                f"or choose from {', '.join(other.name for other in possible)}"
+            )
+    return possible if "all" in names else named
+
+
+def _report(options: Namespace) -> int:
+    results = load_results(EXPERIMENTS, options.results)
+    if not results:
+        raise ToolError(f"no results in {options.results}: first `minikafka bench run all`")
+    if options.markdown:
+        write_markdown(results, options.markdown)
+        print(options.markdown / "README.md")
+    else:
+        output = options.output or options.results / "report.html"
+        write_html([page_of(result) for result in results], output)
+        print(output)
+    for result in results:
+        for claim in result.answer().refuted:
+            print(f"{result.experiment.name}: not borne out: {claim}", file=sys.stderr)
+    return _verdict(results, options)
+
+
+def _profile(options: Namespace) -> int:
+    load = _look_up("load", options.load, LOADS)
+    if options.seconds < 1:
+        raise UsageError(f"--seconds wants a number from 1 up, not {options.seconds}")
+    output = options.output or options.results / f"{options.load}.svg"
+    if output.is_dir():
+        raise UsageError(f"{output} is a directory: --output wants the name of a file")
+    output.parent.mkdir(parents=True, exist_ok=True)
+
+    async def work() -> int:
+        print(f"Sampling for {options.seconds} s: {load.description}", file=sys.stderr)
+        output.write_text(await profile(load, options.seconds), encoding="utf-8")
+        print(output)
+        return OK
+
+    return run_async(work())
+
+
+def _look_up(kind: str, name: str, known: Mapping[str, T]) -> T:
+    if name not in known:
+        raise UsageError(f"there is no {kind} {name!r}; there are {', '.join(known)}")
+    return known[name]
+
+
+def _verdict(results: Sequence[Result], options: Namespace) -> int:
+    return FAILED if options.strict and any(each.answer().refuted for each in results) else OK

@@ -1,0 +1,1 @@
+"""`minikafka cluster`: brokers, features, quorum and log directories."""

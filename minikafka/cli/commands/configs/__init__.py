@@ -1,0 +1,1 @@
+"""`minikafka configs`: settings of topics, brokers and groups."""

@@ -1,0 +1,1 @@
+"""`minikafka consume`: records to stdout."""

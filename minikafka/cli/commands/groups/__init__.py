@@ -1,0 +1,1 @@
+"""`minikafka groups`: consumer groups and their offsets."""

@@ -1,0 +1,1 @@
+"""`minikafka produce`: records from stdin."""

@@ -1,0 +1,1 @@
+"""`minikafka storage`: a node's directories before its first start."""

@@ -1,0 +1,66 @@
+"""`storage version-mapping` and `feature-dependencies`: what belongs to Kafka's releases."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from minikafka.cli.commands.storage.releases import features_begun_with, release_level, release_name
+from minikafka.cli.exits import ToolError
+from minikafka.metadata.features import (
+    ELIGIBLE_LEADER_REPLICAS,
+    METADATA_VERSION,
+    SERVED,
+    SUPPORTED,
+)
+from minikafka.metadata.record_versions import FEATURE_4_0_IV1
+
+_NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_IV1}}
+"""What a level of a feature needs of others."""
+
+
+def version_mapping(release: str | None) -> Iterator[str]:
+    """A line for each feature; the newest release if none is named. ToolError."""
+    level = SERVED[METADATA_VERSION] if release is None else release_level(release)
+    yield f"{METADATA_VERSION}={level} ({release or release_name(level)})"
+    for name, found in features_begun_with(level).items():
+        yield f"{name}={found}"
+
+
+def feature_dependencies(words: list[str]) -> Iterator[str]:
+    """Lines about each `FEATURE=LEVEL`, in turn; ToolError at the first that is none."""
+    for word in words:
+        name, level = _feature_level(word)
+        shown, needed = _shown(name, level), _NEEDED.get((name, level))
+        if needed is None:
+            yield f"{shown} has no dependencies."
+            continue
+        yield f"{shown} requires:"
+        for other, least in needed.items():
+            yield f"    {_shown(other, least)}"
+
+
+def _feature_level(word: str) -> tuple[str, int]:
+    name, equals, text = (part.strip() for part in word.partition("="))
+    if not equals:
+        raise ToolError(
+            f"Invalid feature format: {word}. Expected format: 'feature=version' "
+            "(e.g. 'group.version=1')"
+        )
+    if not re.fullmatch(r"[+-]?[0-9]+", text):
+        raise ToolError(f"Invalid version format: {text} for feature {name}")
+    level = int(text)
+    if name not in SUPPORTED:
+        raise ToolError(f"Unknown feature: {name}")
+    lowest, highest = SUPPORTED[name]
+    if not lowest <= level <= highest:
+        if name == METADATA_VERSION:
+            raise ToolError(f"Unknown {METADATA_VERSION} {level}")
+        raise ToolError(f"Feature level {level} is not supported for feature {name}")
+    return name, level
+
+
+def _shown(name: str, level: int) -> str:
+    release = f" ({release_name(level)})" if name == METADATA_VERSION else ""
+    return f"{name}={level}{release}"

@@ -1,0 +1,69 @@
+"""`--release-version` and `--feature` of `storage format`: the levels a new cluster begins with."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from minikafka.cli.commands.storage.releases import features_begun_with, release_level
+from minikafka.cli.exits import ToolError, UsageError
+from minikafka.metadata.features import (
+    BOOTSTRAP_LEVELS,
+    ELIGIBLE_LEADER_REPLICAS,
+    KRAFT_VERSION,
+    METADATA_VERSION,
+    SUPPORTED,
+)
+from minikafka.metadata.record_versions import FEATURE_4_0_IV1
+
+
+def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
+    """Level by feature, metadata.version first; without those at level 0, but for a kraft.version
+    that was asked for.
+
+    Without a release it is what this version serves. UsageError, ToolError.
+    """
+    levels = dict(BOOTSTRAP_LEVELS)
+    if release is not None:
+        levels[METADATA_VERSION] = release_level(release)
+    given: dict[str, int] = {}
+    for word in features:
+        name, equals, level = word.partition("=")
+        if not equals or not level.isdecimal():
+            raise UsageError(f"--feature wants FEATURE=LEVEL, not {word!r}")
+        if name == METADATA_VERSION and release is not None:
+            raise UsageError("use --release-version or --feature metadata.version, not both")
+        given[name] = _supported(name, int(level))
+    levels |= given
+    begun_with = features_begun_with(levels[METADATA_VERSION])
+    for name in begun_with.keys() - given.keys():
+        if not begun_with[name]:
+            levels.pop(name, None)
+    if levels.get(ELIGIBLE_LEADER_REPLICAS) and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
+        raise ToolError(f"{ELIGIBLE_LEADER_REPLICAS} needs {METADATA_VERSION} {FEATURE_4_0_IV1}.")
+    return {name: level for name, level in levels.items() if level > 0 or name == KRAFT_VERSION}
+
+
+def check_kraft_version(levels: dict[str, int], *, dynamic: bool) -> None:
+    """kraft.version follows from how voters are found; a contradiction is a ToolError.
+
+    It is no level of the metadata's own, and taken out.
+    """
+    given = levels.pop(KRAFT_VERSION, None)
+    if given is not None and (given == 1) != dynamic:
+        raise ToolError(
+            f"kraft.version {given} does not fit: it is 1 with --standalone, "
+            "--initial-controllers or --no-initial-controllers, else 0."
+        )
+
+
+def _supported(name: str, level: int, table: Mapping[str, tuple[int, int]] = SUPPORTED) -> int:
+    if name not in table:
+        raise ToolError(f"Unsupported feature: {name}. Supported features are: {_names(table)}")
+    lowest, highest = table[name]
+    if not lowest <= level <= highest:
+        raise ToolError(f"{name} {level}: this version supports {lowest} to {highest}.")
+    return level
+
+
+def _names(table: Mapping[str, tuple[int, int]]) -> str:
+    return ", ".join(sorted(table))

@@ -1,0 +1,1 @@
+"""`minikafka topics`: topics and their offsets."""

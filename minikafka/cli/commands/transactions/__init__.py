@@ -1,0 +1,1 @@
+"""`minikafka transactions`: open and hanging transactions."""

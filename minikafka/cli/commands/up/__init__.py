@@ -1,0 +1,1 @@
+"""`minikafka up`: a cluster on this machine."""

@@ -1,0 +1,50 @@
+"""The command line of `minikafka up`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, BooleanOptionalAction
+
+
+def parser() -> ArgumentParser:
+    """How many brokers, where they listen, where their data is."""
+    found = ArgumentParser(
+        "minikafka up", description="Start, supervise and stop a cluster on this machine."
+    )
+    found.add_argument("--brokers", type=int, default=3, metavar="N", help="how many (default: 3)")
+    found.add_argument(
+        "--port",
+        type=int,
+        help="the first broker's; the others take those that follow, controllers those from 1000 "
+        "above; 0: free ones (default: 9092, or 9192, 9292, … while others listen there)",
+    )
+    found.add_argument("--data", metavar="DIR", help="data, settings and logs (default: ./cluster)")
+    found.add_argument(
+        "--dev",
+        action="store_true",
+        help="for trying things out: internal topics of one partition, no rebalance delay, and "
+        "without --data a temporary directory",
+    )
+    found.add_argument(
+        "--override",
+        dest="overrides",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="a setting of every broker; may be repeated",
+    )
+    found.add_argument(
+        "--faults",
+        action="store_true",
+        help="a temporary cluster for tests, with faults, time and snapshots over HTTP; prints its "
+        "addresses as one line of JSON",
+    )
+    found.add_argument(
+        "--http-port", type=int, metavar="PORT", help="for --faults (default: a free one)"
+    )
+    found.add_argument(
+        "--exit-with-parent",
+        action=BooleanOptionalAction,
+        help="stop when the process that has started it ends (default: with temporary data, "
+        "unless started in the background)",
+    )
+    return found

@@ -1,0 +1,54 @@
+"""The options that every tool has that talks to a cluster."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentParser
+from typing import Final
+
+BOOTSTRAP_VARIABLE: Final = "MINIKAFKA_BOOTSTRAP_SERVER"
+_DEFAULT: Final = "localhost:9092"
+
+
+class DefaultBootstrap(str):
+    """The value of `-b` when it is not given; a properties file overrides only this."""
+
+    __slots__ = ()
+
+
+def add_connection(parser: ArgumentParser) -> None:
+    """`-b`, `-X` and `-F`."""
+    default = os.environ.get(BOOTSTRAP_VARIABLE, _DEFAULT)
+    parser.add_argument(
+        "-b",
+        "--bootstrap-server",
+        default=DefaultBootstrap(default),
+        metavar="HOST:PORT",
+        help=f"broker(s), comma-separated (now: {default}; ${BOOTSTRAP_VARIABLE})",
+    )
+    add_client_settings(parser)
+
+
+def add_client_settings(parser: ArgumentParser) -> None:
+    """`-X` and `-F`."""
+    parser.add_argument(
+        "-X",
+        "--config",
+        dest="configs",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="a setting of Kafka's clients, such as request.timeout.ms=5000; may be repeated",
+    )
+    parser.add_argument(
+        "-F",
+        "--command-config",
+        metavar="FILE",
+        help="a client properties file, such as one with the settings for TLS and SASL",
+    )
+
+
+def add_admin_connection(parser: ArgumentParser) -> None:
+    """`-b`, `-X`, `-F` and `--json`."""
+    add_connection(parser)
+    parser.add_argument("--json", action="store_true", help="print one JSON document")

@@ -1,0 +1,151 @@
+"""`-X key=value` and `-F FILE`: settings of Kafka's clients as the SDK's arguments.
+
+librdkafka's names are taken where they differ from Java's. A key that means nothing here is
+refused after `-X`; in a file, which other tools read too, it is skipped with a warning.
+"""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+from collections.abc import Callable, Iterable, Mapping
+from difflib import get_close_matches
+from typing import Any, Final
+
+from minikafka.broker.configuration_files import read_properties
+from minikafka.cli.connecting.arguments import DefaultBootstrap
+from minikafka.cli.connecting.client_security import is_security_key, security_arguments
+from minikafka.cli.exits import UsageError
+from minikafka.settings.text_file import TextFileError
+from minikafka_client.options.values import assignors
+
+Arguments = dict[str, Any]
+_Parse = Callable[[str], Any]
+_Table = Mapping[str, tuple[str, _Parse]]
+
+
+def configured_arguments(options: Namespace, table: _Table) -> Arguments:
+    """The SDK's arguments from the properties file, overridden by `-b` and `-X`. UsageError."""
+    found = {} if options.command_config is None else _from_file(options.command_config, table)
+    if not isinstance(options.bootstrap_server, DefaultBootstrap):
+        found.pop("bootstrap", None)
+    return found | client_arguments(options.configs, table)
+
+
+def _from_file(path: str, table: _Table) -> Arguments:
+    try:
+        settings = read_properties(path)
+    except TextFileError as error:
+        raise UsageError(str(error)) from None
+    words = []
+    for key, value in settings.items():
+        if key in table or is_security_key(key):
+            words.append(f"{key}={value.strip()}")
+        elif key not in PRODUCER and key not in CONSUMER:
+            sys.stderr.write(f"minikafka: {path}: {key} is ignored\n")
+    try:
+        return client_arguments(words, table)
+    except UsageError as error:
+        raise UsageError(f"{path}: {str(error).removeprefix('-X ')}") from None
+
+
+def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
+    """The SDK's arguments for `key=value` words. UsageError for other keys and bad values."""
+    found: Arguments = {}
+    security = {}
+    for word in words:
+        key, equals, value = word.partition("=")
+        if not equals:
+            raise UsageError(f"-X wants key=value, not {word!r}")
+        if is_security_key(key):
+            security[key] = value
+            continue
+        if key not in table:
+            close = get_close_matches(key, table, 1)
+            hint = f"; {close[0]}, perhaps?" if close else ""
+            raise UsageError(f"-X {key}: this tool has no such setting{hint}")
+        name, parse = table[key]
+        try:
+            found[name] = parse(value)
+        except ValueError as error:
+            raise UsageError(f"-X {word}: {error}") from None
+    return found | security_arguments(security)
+
+
+def _one_of(values: Mapping[str, Any]) -> _Parse:
+    def parse(text: str) -> Any:
+        if text not in values:
+            raise ValueError(f"one of {', '.join(values)}")
+        return values[text]
+
+    return parse
+
+
+def _list(text: str) -> tuple[str, ...]:
+    return tuple(assignors(text))
+
+
+_BOOLEAN: Final = _one_of({"true": True, "false": False})
+CONNECTION: Final[_Table] = {
+    "bootstrap.servers": ("bootstrap", str),
+    "client.id": ("client_id", str),
+    "request.timeout.ms": ("request_timeout_ms", float),
+    "socket.connection.setup.timeout.ms": ("connect_timeout_ms", float),
+    "retry.backoff.ms": ("retry_backoff_ms", float),
+    "retry.backoff.max.ms": ("retry_backoff_max_ms", float),
+    "reconnect.backoff.ms": ("reconnect_backoff_ms", float),
+    "reconnect.backoff.max.ms": ("reconnect_backoff_max_ms", float),
+    "metadata.max.age.ms": ("metadata_max_age_ms", float),
+}
+ADMIN: Final[_Table] = {
+    **CONNECTION,
+    "default.api.timeout.ms": ("api_timeout_ms", float),
+}
+PRODUCER: Final[_Table] = {
+    **CONNECTION,
+    "acks": ("acks", _one_of({"all": "all", "-1": "all", "0": 0, "1": 1})),
+    "request.required.acks": ("acks", _one_of({"all": "all", "-1": "all", "0": 0, "1": 1})),
+    "enable.idempotence": ("enable_idempotence", _BOOLEAN),
+    "linger.ms": ("linger_ms", float),
+    "batch.size": ("batch_bytes", int),
+    "buffer.memory": ("buffer_bytes", int),
+    "compression.type": ("compression", str),
+    "compression.codec": ("compression", str),
+    "max.in.flight.requests.per.connection": ("max_in_flight", int),
+    "delivery.timeout.ms": ("delivery_timeout_ms", float),
+    "max.block.ms": ("max_block_ms", float),
+}
+CONSUMER: Final[_Table] = {
+    **ADMIN,
+    "auto.offset.reset": (
+        "reset",
+        _one_of(
+            {
+                "earliest": "earliest",
+                "smallest": "earliest",
+                "latest": "latest",
+                "largest": "latest",
+                "none": "error",
+                "error": "error",
+            }
+        ),
+    ),
+    "isolation.level": (
+        "isolation_level",
+        _one_of({level: level for level in ("read_uncommitted", "read_committed")}),
+    ),
+    "fetch.max.wait.ms": ("fetch_max_wait_ms", int),
+    "fetch.wait.max.ms": ("fetch_max_wait_ms", int),
+    "fetch.min.bytes": ("fetch_min_bytes", int),
+    "fetch.max.bytes": ("fetch_max_bytes", int),
+    "max.partition.fetch.bytes": ("partition_max_bytes", int),
+    "check.crcs": ("check_crcs", _BOOLEAN),
+    "group.id": ("group", str),
+    "group.instance.id": ("group_instance_id", str),
+    "partition.assignment.strategy": ("assignors", _list),
+    "session.timeout.ms": ("session_timeout_ms", int),
+    "max.poll.interval.ms": ("rebalance_timeout_ms", int),
+    "heartbeat.interval.ms": ("heartbeat_interval_ms", int),
+    "enable.auto.commit": ("auto_commit", _BOOLEAN),
+    "auto.commit.interval.ms": ("auto_commit_ms", float),
+}

@@ -1,0 +1,1 @@
+"""How users write records, times and escapes, and how the commands write them back."""

@@ -1,0 +1,1 @@
+"""stdin, stdout and stderr of the commands: tables, progress, questions, pipes."""
