@@ -44,7 +44,7 @@ _PERIODIC = "supervision: one failure must not end the periodic work for ever"
 _ASYNCIO = "what asyncio asks of a loop and of a transport"
 _CIRCLE = "a circle that is still to be opened"
 _SDK = "one object with all that a program may call"
-_OFTEN_ALONE = "what speaks to other nodes loads when there is one"
+_UNUSED_PLUGIN = "every pytest run loads the plugin, and pays only for what it uses"
 EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/admin/client.py", rules.sizes, "Admin", _SDK),
     ("clients/minikafka_client/consumer/consumer.py", rules.sizes, "Consumer", _SDK),
@@ -80,27 +80,13 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/broker/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
     ("minikafka/testing/timing.py", rules.repeatable, "time.", "a test waits in real time"),
     ("minikafka/testing/clients.py", rules.supervised, "threads", "a loop beside the test's"),
-    ("minikafka/testing/*", rules.imports, "import_module", "a test run pays for what it uses"),
+    ("minikafka/testing/__init__.py", rules.imports, "import_module", _UNUSED_PLUGIN),
+    ("minikafka/testing/plugin.py", rules.imports, "inside", _UNUSED_PLUGIN),
+    ("minikafka/testing/node/coordinators.py", rules.imports, "GroupShard", "with the first group"),
     ("minikafka/testing/node/main.py", rules.exceptions, "Exception", "raised in the test"),
     ("minikafka/broker/process.py", rules.imports, "uvloop", _OPTIONAL),
     ("minikafka/broker/process.py", rules.supervised, ".create_task", "the start itself: awaited"),
-    ("minikafka/broker/broker.py", rules.imports, "import_module", _OFTEN_ALONE),
-    ("minikafka/controller_server/*", rules.imports, "import_module", _OFTEN_ALONE),
-    ("minikafka/quorum/*", rules.imports, "import_module", _OFTEN_ALONE),
-    ("minikafka/coordinators/*", rules.imports, "import_module", "with the first group"),
-    (
-        "minikafka/replication/storage/log_cleaner.py",
-        rules.imports,
-        "import_module",
-        "once there is work",
-    ),
-    (
-        "minikafka/replication/follower/fetcher_manager.py",
-        rules.imports,
-        "import_module",
-        _OFTEN_ALONE,
-    ),
-    ("minikafka/controller/controller.py", rules.imports, "import_module", "as handlers do"),
+    ("minikafka/coordinators/group_service.py", rules.imports, "Shard", "with the first group"),
     ("minikafka/protocol/apis.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/catalogue.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/*_records.py", rules.imports, "import_module", _BY_NAME),

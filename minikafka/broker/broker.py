@@ -15,9 +15,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
-from importlib import import_module
 from random import Random
 from typing import Any
 
@@ -35,6 +34,7 @@ from minikafka.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.metadata.image import MetadataImage
 from minikafka.network.exchange import Serve
 from minikafka.protocol.errors import KafkaError
+from minikafka.quorum.cluster_id import find_cluster_id
 from minikafka.quorum.driver import QUORUM_TASK
 from minikafka.quorum.manager import RaftManager
 from minikafka.quorum.storage import Storage, StorageError, lacks_cluster_id, prepare_storage
@@ -253,11 +253,7 @@ class Broker:
     async def _open_storage(self) -> Storage:
         settings, cluster_id = self._settings, self._given_cluster_id
         if cluster_id is None and lacks_cluster_id(settings, self._disk):
-            # Loaded when needed: once in the life of some nodes.
-            find: Callable[[BrokerSettings], Awaitable[str]] = import_module(
-                "minikafka.quorum.cluster_id"
-            ).find_cluster_id
-            cluster_id = await find(settings)
+            cluster_id = await find_cluster_id(settings)
         storage = prepare_storage(
             settings,
             self._disk,

@@ -4,14 +4,11 @@ import gc
 import sys
 from collections.abc import Sequence
 
-from minikafka.runtime.fast_imports import speed_up_imports
-
 
 def main(words: Sequence[str] | None = None) -> int:
     """Runs a broker until it is told to stop; returns the exit code."""
     # A start makes little garbage; `process` switches the collector on afterwards.
     gc.disable()
-    speed_up_imports("minikafka")
     from minikafka.broker.command import run_command
 
     return run_command(sys.argv[1:] if words is None else words)

@@ -7,8 +7,7 @@ controller that is not active only replays.
 
 from __future__ import annotations
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from minikafka.controller import activation, brokers
 from minikafka.controller.commands import COMMANDS
@@ -97,11 +96,7 @@ class ClusterController:
 
     def decide(self, request: Message, context: ControllerRequestContext) -> Decision[Message]:
         """Decide one of `COMMANDS`. KafkaError: the request is refused as a whole."""
-        module, _, name = COMMANDS[ApiKey(request.api_key)].function.partition(".")
-        function: Callable[..., Decision[Any]] = getattr(
-            import_module(f"minikafka.controller.{module}"), name
-        )
-        return function(self.state, request, context)
+        return COMMANDS[ApiKey(request.api_key)].decide(self.state, request, context)
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> Decision[None]:
         """This process of the broker has ended."""

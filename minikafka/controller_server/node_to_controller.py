@@ -10,19 +10,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.channel.backoff import Backoff
 from minikafka.channel.errors import ChannelError
 from minikafka.controller.commands import timeout_ms
+from minikafka.controller_server.remote import RemoteController
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
     from random import Random
 
     from minikafka.controller_server.quorum_controller import QuorumController
-    from minikafka.controller_server.remote import RemoteController
     from minikafka.protocol.types import Message
     from minikafka.quorum.manager import RaftManager
     from minikafka.settings.broker import BrokerSettings
@@ -109,9 +108,7 @@ class NodeToControllerChannel:
             return await self._own.handle(request, version, client_id)
         remote = self._remote
         if remote is None:
-            # Loaded when needed: a sole node always leads.
-            module = import_module("minikafka.controller_server.remote")
-            remote = self._remote = module.RemoteController(self._quorum, self._settings)
+            remote = self._remote = RemoteController(self._quorum, self._settings)
             if self._is_closed:
                 remote.close()
         if client_host is not None:

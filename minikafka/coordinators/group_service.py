@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
@@ -22,11 +21,10 @@ def group_coordinators(
     """None is loaded yet: that is for `start`."""
 
     def make_shard() -> GroupCoordinatorShard:
-        # Its messages alone are 35 modules.
-        shard: type[GroupCoordinatorShard] = import_module(
-            "minikafka.coordinators.group.coordinator_shard"
-        ).GroupCoordinatorShard
-        return shard(settings, random, broker.image)
+        # Late, for it would add a tenth to the start (ADR 16).
+        from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
+
+        return GroupCoordinatorShard(settings, random, broker.image)
 
     return CoordinatorRuntime(
         CONSUMER_OFFSETS_TOPIC,

@@ -4,11 +4,12 @@ leads.
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 from minikafka.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
+from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.coordinators.transaction.state import TransactionRules
 from minikafka.metadata.features import TRANSACTION_VERSION
 from minikafka.metadata.topic_names import TRANSACTION_STATE_TOPIC
 
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.coordinators.decision import Waiter
-    from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
     from minikafka.settings.broker import BrokerSettings
 
 _NO_COMPRESSION = 0
@@ -37,8 +37,7 @@ def transaction_coordinators(
         return broker.image.features.get(TRANSACTION_VERSION, 0)
 
     def make_shard() -> TransactionCoordinatorShard:
-        package = "minikafka.coordinators.transaction"
-        rules = import_module(f"{package}.state").TransactionRules(
+        rules = TransactionRules(
             max_timeout_ms=settings.transaction_max_timeout_ms,
             expiration_ms=settings.transactional_id_expiration_ms,
             timeout_check_interval_ms=(
@@ -48,10 +47,7 @@ def transaction_coordinators(
             new_producer_id=new_producer_id,
             markers=markers(),
         )
-        shard: type[TransactionCoordinatorShard] = import_module(
-            f"{package}.coordinator_shard"
-        ).TransactionCoordinatorShard
-        return shard(rules)
+        return TransactionCoordinatorShard(rules)
 
     return CoordinatorRuntime(
         TRANSACTION_STATE_TOPIC,

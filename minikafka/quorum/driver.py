@@ -15,10 +15,10 @@ import asyncio
 import logging
 from collections import deque
 from contextlib import contextmanager
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.quorum.peers import QuorumPeers
 from minikafka.quorum.request_handler import RaftRequestHandler
 from minikafka.quorum.storage import StorageError
 from minikafka.raft.effects import Request, SendApiVersions
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
 
     from minikafka.metadata.delta import MetadataDelta
     from minikafka.quorum.log import RaftLog
-    from minikafka.quorum.peers import QuorumPeers
     from minikafka.quorum.replay import MetadataReplay
     from minikafka.raft.effects import Apply, Effects, Persist, SnapshotChunk
     from minikafka.raft.events import Event
@@ -165,10 +164,9 @@ class RaftDriver:
 
     @property
     def _peers(self) -> QuorumPeers:
-        """Made when first needed: a sole voter starts without loading this code."""
+        """Made when first needed: a sole voter has none."""
         if self._connected_peers is None:
-            module = import_module("minikafka.quorum.peers")
-            self._connected_peers = module.QuorumPeers(
+            self._connected_peers = QuorumPeers(
                 node_id=self._node.node_id,
                 timeout_s=self._request_timeout_s,
                 scope=self._scope,

@@ -11,15 +11,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.metadata.features import METADATA_VERSION, unsupported_features
 from minikafka.metadata.record_versions import record_version
-from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.quorum.batches import MetadataBatch
+from minikafka.quorum.description import describe_quorum
 from minikafka.quorum.driver import RaftDriver
 from minikafka.quorum.loading import bootstrap_addresses, load_node
 from minikafka.quorum.log import RaftLog
@@ -144,12 +144,9 @@ class RaftManager:
     async def serve(self, request: Message, version: int) -> Message:
         """Answer another node of the quorum, or who asks or changes who votes in it."""
         assert self._driver is not None, "served once it is started"
-        if request.api_key != ApiKey.DESCRIBE_QUORUM:
+        if not isinstance(request, DescribeQuorumRequest):
             return await self._driver.request_handler.handle(request, version)
-        # Loaded when somebody asks, as handlers are.
-        module = import_module("minikafka.quorum.description")
-        describe: Callable[..., Message] = module.describe_quorum
-        return describe(
+        return describe_quorum(
             request,
             version,
             node=self._node,

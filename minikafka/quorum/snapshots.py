@@ -15,11 +15,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.metadata.features import METADATA_VERSION
 from minikafka.metadata.record_versions import record_version
+from minikafka.metadata.snapshot import snapshot_records
 from minikafka.protocol.metadata_records import encode_record
 from minikafka.raft.snapshots import Snapshot, parse_snapshot_name, snapshot_name
 from minikafka.runtime.tasks import yield_to_loop
@@ -116,8 +116,7 @@ class MetadataSnapshots:
         # Not those of now: a change behind this offset may never be committed.
         kraft_version, voters = self._node.voters_before(end_offset)
         level = image.features.get(METADATA_VERSION, 0)
-        # Loaded with the first snapshot, which is long after the start.
-        records = list(import_module("minikafka.metadata.snapshot").snapshot_records(image))
+        records = list(snapshot_records(image))
         values: list[bytes] = []
         for start in range(0, len(records), _RECORDS_PER_SLICE):
             values += [

@@ -1,11 +1,10 @@
 """CRC-32C (Castagnoli), the checksum of record batches and producer snapshots.
 
 The `crc32c` package asks `importlib.metadata` for its own version when it is imported, and that
-costs more than everything else in this room together. So its extension module is loaded directly,
-and the package only where that fails.
+would add more than a tenth to a broker's start (ADR 16). So its extension module is loaded
+directly, and the package only where that fails.
 
-Measured (CPython 3.11, -X importtime): 0.6–1.0 ms instead of 34–38 ms; the checksum itself takes
-1.0 µs per 16 KiB and 50 µs per MiB, so nothing is gained by a thread.
+The checksum takes 1.0 µs per 16 KiB and 50 µs per MiB, so nothing is gained by a thread.
 """
 
 from importlib.machinery import PathFinder

@@ -1,7 +1,7 @@
 """Late imports from a private copy, so that an upgrade changes nothing for a running process.
 
-Much of the code is imported with the first request that needs it: so a broker starts in half the
-time. By then `pip install -U` may have removed the files, or put those of another version in their
+To shorten a broker's start, part of the code is imported with the first request that needs it.
+By then `pip install -U` may have removed the files, or put those of another version in their
 place. So a process that has started copies the code of all that it has not imported yet into an
 unlinked file, and imports it from there. Extension modules are held open instead (ADR 16).
 """
@@ -14,7 +14,12 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from importlib import import_module
-from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
+from importlib.machinery import (
+    EXTENSION_SUFFIXES,
+    ExtensionFileLoader,
+    ModuleSpec,
+    SourceFileLoader,
+)
 from importlib.util import (
     MAGIC_NUMBER,
     cache_from_source,
@@ -22,9 +27,8 @@ from importlib.util import (
     source_hash,
     spec_from_file_location,
 )
-from types import ModuleType
-
-from minikafka.runtime.fast_imports import ContentLoader, read_file, timestamp_header
+from struct import Struct
+from types import CodeType, ModuleType
 
 _LOG = logging.getLogger("minikafka.imports")
 
@@ -34,6 +38,9 @@ _PAUSE_S = 0.001
 """A request takes several turns of the loop, and should not wait for a piece in each."""
 
 _SOURCE_SUFFIX = ".py"
+_HEADER = Struct("<4s4xII")
+"""Of a `.pyc` file: magic number, no flags, the source's modification time and size (PEP 552)."""
+_UINT32 = 0xFFFFFFFF
 # How `.pyc` files begin that know their source by its hash (PEP 552).
 _UNCHECKED_HASH = MAGIC_NUMBER + b"\x01\0\0\0"
 _CHECKED_HASH = MAGIC_NUMBER + b"\x03\0\0\0"
@@ -142,7 +149,7 @@ class _PinnedFinder:
     def pin(self, name: str, path: str) -> None:
         """Raises OSError."""
         if path.endswith(_SOURCE_SUFFIX):
-            content = _read_compiled(path) or read_file(path)
+            content = _read_compiled(path) or _read_file(path)
             self._code[name] = self._archive.add(marshal.dumps((path, content)))
         else:
             self._extensions[name] = path, os.open(path, os.O_RDONLY)
@@ -156,8 +163,33 @@ class _PinnedFinder:
             return spec_from_file_location(name, file, loader=ExtensionFileLoader(name, file))
         if name in self._code:
             file, content = marshal.loads(self._archive.read(self._code[name]))
-            return spec_from_file_location(name, file, loader=ContentLoader(name, file, content))
+            return spec_from_file_location(name, file, loader=_ContentLoader(name, file, content))
         return None
+
+
+class _ContentLoader(SourceFileLoader):
+    """Loads a module whose `.pyc` file, or source, has been read already."""
+
+    def __init__(self, name: str, path: str, content: bytes) -> None:
+        super().__init__(name, path)
+        self._content: bytes | None = content
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        """The code of the module; from its file if this is asked for again."""
+        content, self._content = self._content, None  # the loader lives as long as its module
+        if content is None:
+            return super().get_code(fullname)
+        if not content.startswith(MAGIC_NUMBER):
+            return self.source_to_code(content, self.path)
+        return _located_at(marshal.loads(memoryview(content)[_HEADER.size :]), self.path)
+
+
+def _located_at(code: CodeType, path: str) -> CodeType:
+    """For tracebacks, if the file has been moved since it was compiled."""
+    if code.co_filename == path:
+        return code
+    constants = (_located_at(c, path) if isinstance(c, CodeType) else c for c in code.co_consts)
+    return code.replace(co_filename=path, co_consts=tuple(constants))
 
 
 def _path_of_open_file(path: str, descriptor: int) -> str:
@@ -172,11 +204,22 @@ def _read_compiled(path: str) -> bytes:
     """The `.pyc` file of a source; nothing if it is missing or not of this source, which is found
     out as importlib does."""
     try:
-        content = read_file(cache_from_source(path))
+        content = _read_file(cache_from_source(path))
     except OSError:
         return b""
     if content.startswith(_CHECKED_HASH):
-        is_valid = content.startswith(_CHECKED_HASH + source_hash(read_file(path)))
+        is_valid = content.startswith(_CHECKED_HASH + source_hash(_read_file(path)))
     else:
-        is_valid = content.startswith((_UNCHECKED_HASH, timestamp_header(path)))
+        is_valid = content.startswith((_UNCHECKED_HASH, _timestamp_header(path)))
     return content if is_valid else b""
+
+
+def _timestamp_header(source: str) -> bytes:
+    """What a `.pyc` file begins with if it was compiled from this file. Raises OSError."""
+    status = os.stat(source)
+    return _HEADER.pack(MAGIC_NUMBER, int(status.st_mtime) & _UINT32, status.st_size & _UINT32)
+
+
+def _read_file(path: str) -> bytes:
+    with open(path, "rb", buffering=0) as file:
+        return file.readall()

@@ -10,7 +10,6 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
-from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
@@ -81,7 +80,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         with suppress(OSError):  # the fixture tries again, and fails only its test
             _pool(item.config)
         if any(name in names for name in _CLIENT_FIXTURES):
-            import_module("minikafka_client")
+            import minikafka_client  # noqa: F401  # while the brokers start
 
 
 def _asks_for_fixture(source: bytes, config: pytest.Config) -> bool:
@@ -115,9 +114,13 @@ def _pool(config: pytest.Config) -> ClusterPool:
     pool: Any = config.pluginmanager.get_plugin(_POOL)
     if pool is None:
         # The launcher first: then both processes do their imports at the same time.
-        launcher = import_module("minikafka.testing.processes.launcher").Launcher()
+        from minikafka.testing.processes.launcher import Launcher
+
+        launcher = Launcher()
         config.add_cleanup(launcher.close)
-        pool = import_module("minikafka.testing.pool").ClusterPool(launcher)
+        from minikafka.testing.pool import ClusterPool
+
+        pool = ClusterPool(launcher)
         config.add_cleanup(pool.close)
         config.pluginmanager.register(pool, _POOL)
     found: ClusterPool = pool
@@ -126,9 +129,11 @@ def _pool(config: pytest.Config) -> ClusterPool:
 
 @pytest.fixture(scope="session")
 def _minikafka_pool(pytestconfig: pytest.Config) -> ClusterPool:
+    from minikafka.testing.errors import ClusterError
+
     try:
         return _pool(pytestconfig)
-    except import_module("minikafka.testing.errors").ClusterError as error:
+    except ClusterError as error:
         reason = str(error)
     pytest.fail(reason, pytrace=False)
 
@@ -195,8 +200,11 @@ def kafka_admin(_minikafka: Cluster) -> Iterator[Any]:
 def _connect(
     kind: str, cluster: Cluster, *topics: str, **options: str
 ) -> AbstractContextManager[Any]:
-    client = getattr(import_module("minikafka_client"), kind)
-    opened: AbstractContextManager[Any] = import_module("minikafka.testing.clients").connect(
+    import minikafka_client
+    from minikafka.testing.clients import connect
+
+    client = getattr(minikafka_client, kind)
+    opened: AbstractContextManager[Any] = connect(
         client, cluster.bootstrap, *topics, client_id=f"kafka_{kind.lower()}", **options
     )
     return opened

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 from collections import deque
 from functools import lru_cache
-from importlib import import_module
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
-    from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
     from minikafka.coordinators.runtime.interfaces import (
         BrokerParts,
         CoordinatorConfig,
@@ -183,11 +182,7 @@ class CoordinatorRuntime(Generic[ShardT]):
                 return
             self._unload(index)
         if replica.is_leader:
-            # With its modules, and those of the shard, it is a tenth of the start: only now.
-            make_context: type[CoordinatorContext[ShardT]] = import_module(
-                "minikafka.coordinators.runtime.coordinator_context"
-            ).CoordinatorContext
-            context = self._contexts[index] = make_context(
+            context = self._contexts[index] = CoordinatorContext(
                 f"{self.topic}-{index}", replica, self._make_shard, self._broker, self._config
             )
             self._load(context)

@@ -6,15 +6,14 @@ each partition has its place on one of them. Roles and leaders come from the met
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 from minikafka.metadata.delta import MetadataDelta
+from minikafka.replication.follower.fetcher import ReplicaFetcher
 from minikafka.replication.partition import NO_LEADER, Partition
 from minikafka.replication.throttling import ReplicationQuota
 
 if TYPE_CHECKING:
-    from minikafka.replication.follower.fetcher import ReplicaFetcher
     from minikafka.replication.follower.fetcher_context import FetcherContext
     from minikafka.settings.broker import BrokerSettings
 
@@ -93,9 +92,7 @@ class ReplicaFetcherManager:
         key = (partition.leader, number)
         found = self._fetchers.get(key)
         if found is None:
-            # Loaded here, for a broker that is alone follows nobody.
-            module = import_module("minikafka.replication.follower.fetcher")
-            found = self._fetchers[key] = module.ReplicaFetcher(partition.leader, number, context)
+            found = self._fetchers[key] = ReplicaFetcher(partition.leader, number, context)
         return found
 
     def _remove(self, partition: Partition) -> None:

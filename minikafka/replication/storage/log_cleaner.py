@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
-from importlib import import_module
 from typing import NamedTuple
 
+from minikafka.log.compaction.compaction_pass import compact
 from minikafka.log.compaction.dirty_range import DirtySpan, dirty_span, is_due
+from minikafka.log.compaction.offset_map import OffsetMap
 from minikafka.log.directory import LogDirectory
 from minikafka.log.errors import CorruptLogError, LogChangedError
 from minikafka.log.partition_log import PartitionLog
@@ -154,13 +154,9 @@ class LogCleaner:
         log, directory, dirty = filthiest
         settings = self.settings
         size_before = log.segments.size_bytes
-        # Loaded here, for most brokers have nothing to compact for a while after their start.
-        keys = import_module("minikafka.log.compaction.offset_map").OffsetMap(
+        keys = OffsetMap(
             settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
         )
-        compact: Callable[..., Awaitable[int]] = import_module(
-            "minikafka.log.compaction.compaction_pass"
-        ).compact
         try:
             await directory.cleaner_offsets.record_gaps(log)
             first_dirty = await compact(

@@ -10,12 +10,12 @@ import asyncio
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.testing.errors import ClusterError, NotReadyError
+from minikafka.testing.node.transaction_shard import TransactionShard
 
 if TYPE_CHECKING:
     from minikafka.api.services import BrokerServices
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from minikafka.testing.ipc.specs import Member
     from minikafka.testing.node.call import Call
     from minikafka.testing.node.group_shard import GroupShard
-    from minikafka.testing.node.transaction_shard import TransactionShard
 
 _OF_MEMBERS: Final = (
     ApiKey.JOIN_GROUP,
@@ -154,9 +153,10 @@ class Groups:
 
     def _shards(self, group: str | None = None) -> list[GroupShard]:
         # Like the coordinator itself, loaded with the first group: it would slow down the start.
-        module = "minikafka.testing.node.group_shard"
+        from minikafka.testing.node.group_shard import GroupShard
+
         contexts = _contexts(self._services.groups, group)
-        return [import_module(module).GroupShard(each, self._services.image) for each in contexts]
+        return [GroupShard(each, self._services.image) for each in contexts]
 
     def _shard(self, group: str) -> GroupShard:
         return self._shards(group)[0]
@@ -219,9 +219,8 @@ class Transactions:
             await shard.commit()
 
     def _shards(self, transactional_id: str | None = None) -> list[TransactionShard]:
-        module = "minikafka.testing.node.transaction_shard"
         contexts = _contexts(self._services.transactions, transactional_id)
-        return [import_module(module).TransactionShard(each) for each in contexts]
+        return [TransactionShard(each) for each in contexts]
 
 
 def _invite_to_rejoin(response: Any) -> None:

@@ -17,7 +17,6 @@ from minikafka.testing.ipc.control import ControlChannel
 
 _PROGRAM: Final = """\
 import gc, sys; gc.disable(); sys.path += sys.argv[3:]
-from minikafka.runtime.fast_imports import speed_up_imports; speed_up_imports("minikafka")
 from minikafka.testing.processes.fork_server import main; main(*sys.argv[1:3])"""
 _PASSED_ON: Final = ("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 

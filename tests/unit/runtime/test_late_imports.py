@@ -58,6 +58,14 @@ async def test_the_files_may_go(package: Path, mode: PycInvalidationMode | None)
     assert late.__file__ == str(package / "rooms" / "late.py")
 
 
+async def test_tracebacks_name_where_a_moved_file_is_now(package: Path) -> None:
+    source = package / "late.py"
+    source.write_text("def version(): return 'old'\n")
+    compile(str(source), dfile="/elsewhere/late.py")
+    await pin_modules(["lately"])
+    assert imported("lately.late").version.__code__.co_filename == str(source)
+
+
 async def test_the_files_may_be_of_another_version(package: Path) -> None:
     await pin_modules(["lately"])
     (package / "late.py").write_text("VERSION = 'new, and longer'\n")
