@@ -46,10 +46,11 @@ def init_producer_id(
             abort_and_fence(state, transactional_id, decision, now)
             decision.answer(waiter, KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS))
             return
-    following = _next_epoch(state, transactional_id, transaction, request)
-    if following is not None:
-        transaction = following._replace(previous_producer_id=transaction.producer_id)
-    if following is not None or transaction.state != TransactionState.EMPTY:
+    present = transaction
+    following = _next_epoch(state, transactional_id, present, request) or present
+    # As in Kafka, a repeated request also forgets the id that was replaced before it.
+    transaction = following._replace(previous_producer_id=present.producer_id)
+    if transaction != present or transaction.state != TransactionState.EMPTY:
         empty = transaction._replace(
             timeout_ms=request.transaction_timeout_ms,
             state=TransactionState.EMPTY,

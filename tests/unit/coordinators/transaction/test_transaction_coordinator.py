@@ -248,13 +248,63 @@ def test_fencing_at_the_last_epoch_uses_up_the_first_of_the_new_id(
     assert coordinator.init() == (1001, 1)
 
 
-def test_initialising_at_the_last_epoch_gives_a_new_id_again_and_again(
+def test_initialising_at_the_last_epoch_gives_a_new_id_and_may_be_repeated(
     coordinator: Coordinator,
 ) -> None:
     last = use_up(coordinator)
     assert coordinator.init(last) == (1001, 0)
     assert coordinator.init(last) == (1001, 0)
     assert coordinator.init() == (1001, 1)
+
+
+def replace_by_commit(coordinator: Coordinator, last: tuple[int, int]) -> None:
+    coordinator.add(last, P)
+    coordinator.end(last)
+    coordinator.write_markers()
+
+
+def replace_by_fencing(coordinator: Coordinator, last: tuple[int, int]) -> None:
+    coordinator.add(last, P)
+    coordinator.init()
+    coordinator.write_markers()
+
+
+def replace_by_initialising(coordinator: Coordinator, last: tuple[int, int]) -> None:
+    coordinator.init(last)
+
+
+@pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.parametrize(
+    "replace", [replace_by_commit, replace_by_fencing, replace_by_initialising]
+)
+def test_a_replaced_id_is_unknown_once_its_producer_has_asked_for_the_new_one(
+    coordinator: Coordinator, replace, restart: bool
+) -> None:
+    last = use_up(coordinator)
+    replace(coordinator, last)
+    assert coordinator.init(last) == (1001, 0)
+    if restart:
+        coordinator.restart()
+    unknown = ErrorCode.INVALID_PRODUCER_ID_MAPPING
+    for version in (1, 2):
+        assert coordinator.end(last, version=version) == unknown
+        assert coordinator.end(last, version=version, commit=False) == unknown
+        assert coordinator.add(last, P, version=version) == unknown
+    assert coordinator.init(last) == ErrorCode.PRODUCER_FENCED
+    assert coordinator.add((1001, 0), P) is None
+
+
+@pytest.mark.parametrize("by_itself", [False, True])
+def test_an_id_that_initialising_has_just_replaced_is_fenced_at_its_last_epoch_only(
+    coordinator: Coordinator, by_itself: bool
+) -> None:
+    last = use_up(coordinator)
+    assert coordinator.init(last if by_itself else (-1, -1)) == (1001, 0)
+    assert coordinator.end(last) == ErrorCode.PRODUCER_FENCED
+    unknown = ErrorCode.INVALID_PRODUCER_ID_MAPPING
+    assert coordinator.end((1000, 32765)) == unknown
+    assert coordinator.end(last, version=1) == unknown
+    assert coordinator.add(last, P) == unknown
 
 
 def test_partitions_are_verified(coordinator: Coordinator) -> None:
