@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from typing import Any, Final
 
+from minikafka import __version__
 from minikafka.cli.connecting.administration import Action, key_values, require_broker, run_admin
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
@@ -165,7 +166,7 @@ async def _api_versions(options: Namespace) -> int:
         await cluster.start(cluster.config.connect_timeout_s)
         for broker in options.brokers or sorted(cluster.nodes):
             request = ApiVersionsRequest(
-                client_software_name="minikafka-cli", client_software_version="0.1"
+                client_software_name="minikafka-cli", client_software_version=__version__
             )
             answer = await cluster.ask(broker, request, ApiVersionsResponse, cluster.deadline())
             apis = [
