@@ -16,7 +16,7 @@ from harness import apache
 from harness.broker import Software
 
 from bench import report
-from bench.comparison import BASELINE, Comparison
+from bench.comparison import BASELINE, BrokerComparison
 from bench.machine_awake import machine_awake
 from bench.page import comparison_page
 from bench.scenario import Scenario
@@ -139,7 +139,7 @@ def main() -> int:
     competing = contestants(options.subject, options.reference, options.baseline)
     other_load = OtherLoad()
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
-        contest = Comparison(competing, options.rounds, Path(scratch), options.baseline)
+        contest = BrokerComparison(competing, options.rounds, Path(scratch), options.baseline)
         with machine_awake():
             contest.run(scenarios)
     names = list(competing)

@@ -2,6 +2,9 @@
 
 import os
 import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -30,6 +33,44 @@ def cpu(pid: int) -> Cpu:
     user_s = int(fields[11]) / _TICKS_PER_S
     clock = ~pid << 3 | 2  # what clock_getcpuclockid(3) returns, which Python does not offer
     return Cpu(user_s, time.clock_gettime(clock) - user_s)
+
+
+def compiling_s(pid: int) -> float:
+    """CPU seconds of the threads in which a JVM compiles; 0 for any other process.
+
+    A JVM on many cores ends compiler threads that it no longer needs, so this may also fall.
+    """
+    ticks = 0
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            name, _, rest = (thread / "stat").read_bytes().rpartition(b")")
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # It has just ended.
+        if b"CompilerThre" in name:  # "C2 CompilerThread0", cut to 15 characters
+            ticks += sum(map(int, rest.split()[11:13]))
+    return ticks / _TICKS_PER_S
+
+
+@dataclass
+class Spent:
+    """CPU seconds of some processes together, and how many of them a JVM's compiler took."""
+
+    total_s: float = 0.0
+    compiling_s: float = 0.0
+    elapsed_s: float = 0.0
+
+
+@contextmanager
+def spending(pids: Sequence[int]) -> Iterator[Spent]:
+    """Measure what the processes spend during the body; the result is filled in at its end."""
+    spent = Spent()
+    # The clocks are read closest to the body: going through a JVM's threads takes milliseconds.
+    compiling_before_s = sum(map(compiling_s, pids))
+    before_s, started = sum(cpu(pid).total_s for pid in pids), time.perf_counter()
+    yield spent
+    spent.total_s = sum(cpu(pid).total_s for pid in pids) - before_s
+    spent.elapsed_s = time.perf_counter() - started
+    spent.compiling_s = max(0.0, sum(map(compiling_s, pids)) - compiling_before_s)
 
 
 def page_faults(pid: int) -> int:

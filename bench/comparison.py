@@ -1,15 +1,18 @@
-"""Runs the same rounds on two brokers in turn, so that both are measured under the same load."""
+"""Runs the same rounds on several brokers in turn, so that all meet the same machine."""
 
 import sys
 import time
+from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
+from typing import Generic
 
 from harness.broker import PROJECT, RunningBroker, Software
 
-from bench.scenario import Figures, Scenario
+from bench import accounting
+from bench.scenario import Brokers, Figures, Work
 from minikafka.experiments.lab import machine_memory
 
 # Scenario name to contestant name to the figures of each round.
@@ -19,7 +22,8 @@ BASELINE = "baseline"
 """The contestant that is another checkout of minikafka."""
 FLOOR = "floor"
 """Beside the contestants in `Results`, for the scenarios that have one."""
-WARM_UP_AT_MOST_S = 12
+WARM_COMPILING_SHARE = 0.05
+"""A JVM is warm when its compiler takes no more than this of its CPU, in two rounds in a row."""
 SETTINGS = {
     "num.partitions": "1",
     "auto.create.topics.enable": "false",
@@ -32,13 +36,22 @@ SETTINGS = {
 
 
 def turns(contestants: Iterable[str], number: int) -> list[str]:
-    """The order in a round: it alternates, with the subject between floor and reference."""
-    order = [FLOOR, *contestants]
+    """The order in a round: it alternates, and the subject is next to those it is compared with."""
+    subject, *others = contestants
+    order = [FLOOR, *others[1:], subject, *others[:1]]
     return order[::-1] if number % 2 else order
 
 
-class Comparison:
-    """Runs scenarios for the contestants, whose names are what the report shows."""
+def is_warm(compiling_shares: Sequence[float]) -> bool:
+    """Whether a JVM has done compiling, by the compiler's share of its CPU in each round so far."""
+    return len(compiling_shares) >= 2 and max(compiling_shares[-2:]) <= WARM_COMPILING_SHARE
+
+
+class Comparison(ABC, Generic[Brokers]):
+    """Runs scenarios for the contestants, whose names are what the report shows.
+
+    It owns the results and, while it runs, the brokers; subclasses say how those are started.
+    """
 
     def __init__(
         self,
@@ -54,96 +67,121 @@ class Comparison:
         self.results: Results = defaultdict(lambda: defaultdict(list))
         self._started = time.perf_counter()
 
-    def run(self, scenarios: Sequence[Scenario]) -> None:
-        if fresh := [scenario for scenario in scenarios if scenario.fresh]:
-            self._on_fresh_brokers(fresh)
-        if lasting := [scenario for scenario in scenarios if not scenario.fresh]:
-            self._on_lasting_brokers(lasting)
+    @abstractmethod
+    def _running(
+        self, name: str, directory: Path, scenarios: Sequence[Work[Brokers]]
+    ) -> AbstractContextManager[Brokers]:
+        """The contestant's brokers as these scenarios need them; they are killed at the end."""
 
-    def _on_fresh_brokers(self, scenarios: Sequence[Scenario]) -> None:
-        """Every round starts a broker on empty storage, which runs all scenarios."""
+    @abstractmethod
+    def _pids(self, brokers: Brokers) -> list[int]:
+        """The processes of running brokers."""
+
+    def _packages(self, name: str) -> Path:
+        """The checkout whose minikafka the contestant runs."""
+        return self._baseline if self._baseline and name == BASELINE else PROJECT
+
+    def _on_fresh_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
+        """Every round has brokers on empty storage, which run all scenarios."""
         for number in range(self.rounds):
             for name in turns(self.contestants, number):
                 if name == FLOOR:
                     for scenario in scenarios:
                         self._floor_round(scenario)
                     continue
-                broker = self._broker(name, f"{name}-{number}", scenarios)
-                try:
-                    if scenarios[0].name != "start":
-                        broker.format()
-                        broker.start()
+                directory = self.directory / f"{scenarios[0].name}-{name}-{number}"
+                with self._running(name, directory, scenarios) as brokers:
                     for scenario in scenarios:
-                        self._round(scenario, name, broker)
-                finally:
-                    broker.kill()
+                        self._round(scenario, name, brokers)
 
-    def _on_lasting_brokers(self, scenarios: Sequence[Scenario]) -> None:
-        """Both brokers keep running; one is idle while the other is measured."""
-        with self._running_brokers(scenarios) as brokers:
+    def _on_lasting_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
+        """All contestants keep running; the others are idle while one is measured."""
+        with ExitStack() as stack:
+            running = {
+                name: stack.enter_context(
+                    self._running(name, self.directory / f"{scenarios[0].name}-{name}", scenarios)
+                )
+                for name in self.contestants
+            }
             for scenario in scenarios:
-                for name, broker in brokers.items():
-                    scenario.prepare(broker)
-                    self._warm_up(scenario, name, broker)
+                for name, brokers in running.items():
+                    scenario.prepare(brokers)
+                    self._warm_up(scenario, name, brokers)
                 for number in range(self.rounds):
                     for name in turns(self.contestants, number):
                         if name == FLOOR:
                             self._floor_round(scenario)
                         else:
-                            self._round(scenario, name, brokers[name])
-                for broker in brokers.values():
-                    scenario.finish(broker)
+                            self._round(scenario, name, running[name])
+                for brokers in running.values():
+                    scenario.finish(brokers)
 
-    @contextmanager
-    def _running_brokers(self, scenarios: Sequence[Scenario]) -> Iterator[dict[str, RunningBroker]]:
-        brokers: dict[str, RunningBroker] = {}
-        try:
-            for name in self.contestants:
-                broker = self._broker(name, name, scenarios)
-                brokers[name] = broker
-                broker.format()
-                broker.start()
-            yield brokers
-        finally:
-            for broker in brokers.values():
-                broker.kill()
+    def _warm_up(self, scenario: Work[Brokers], name: str, brokers: Brokers) -> None:
+        """Rounds that are not reported; a JVM gets them until it has compiled what they run."""
+        if not scenario.warm_up_rounds:
+            return
+        until = time.perf_counter() + scenario.warm_up_at_most_s
+        shares = [self._unreported_round(scenario, brokers) for _ in range(scenario.warm_up_rounds)]
+        if self.contestants[name] is Software.APACHE:
+            while not is_warm(shares) and time.perf_counter() < until:
+                shares.append(self._unreported_round(scenario, brokers))
+            compiling = " ".join(f"{share:.0%}" for share in shares)
+            self._say(scenario, name, f"warmed up; its compiler's share of the CPU: {compiling}")
 
-    def _broker(self, name: str, directory: str, scenarios: Sequence[Scenario]) -> RunningBroker:
-        packages = self._baseline if self._baseline and name == BASELINE else PROJECT
-        software = self.contestants[name]
-        settings = SETTINGS | dict(item for each in scenarios for item in each.settings)
-        return RunningBroker(self.directory / directory, settings, software, packages=packages)
+    def _unreported_round(self, scenario: Work[Brokers], brokers: Brokers) -> float:
+        """Returns the share of the brokers' CPU that went into compiling."""
+        machine_memory.touch(scenario.new_memory_bytes, self.directory)
+        with accounting.spending(self._pids(brokers)) as spent:
+            scenario.run(brokers)
+        return spent.compiling_s / spent.total_s
 
-    def _warm_up(self, scenario: Scenario, name: str, broker: RunningBroker) -> None:
-        """Rounds that are not reported, until two in a row are no faster: a JVM needs some."""
-        first = scenario.figures[0]
-        best, without_gain, rounds = float("inf"), 0, 0
-        until = time.perf_counter() + WARM_UP_AT_MOST_S
-        # At least three: the first may have waited until files of the former scenario were deleted.
-        # A long run can afford more, and on a slow machine a JVM needs them.
-        while rounds < max(3, self.rounds // 2) or (
-            without_gain < 2 and time.perf_counter() < until
-        ):
-            machine_memory.touch(scenario.new_memory_bytes, self.directory)
-            figure = scenario.run(broker)[first.key] ** (-1 if first.more_is_better else 1)
-            without_gain = without_gain + 1 if figure > best * 0.93 else 0
-            best = min(best, figure)
-            rounds += 1
-        self._say(f"{scenario.name:18} {name:12} warmed up by {rounds} rounds")
-
-    def _say(self, what: str) -> None:
-        print(f"{time.perf_counter() - self._started:6.1f} s  {what}", file=sys.stderr)
-
-    def _floor_round(self, scenario: Scenario) -> None:
+    def _floor_round(self, scenario: Work[Brokers]) -> None:
+        if type(scenario).run_floor is Work.run_floor:
+            return  # Touching memory for nothing would take a second.
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         if (figures := scenario.run_floor(self.directory)) is not None:
             self.results[scenario.name][FLOOR].append(figures)
 
-    def _round(self, scenario: Scenario, name: str, broker: RunningBroker) -> None:
+    def _round(self, scenario: Work[Brokers], name: str, brokers: Brokers) -> None:
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
-        figures = scenario.run(broker)
+        figures = scenario.run(brokers)
         self.results[scenario.name][name].append(figures)
-        first = scenario.figures[0]
-        self._say(
-            f"{scenario.name:18} {name:12} {first.label}: {figures[first.key]:.4g} {first.unit}"
-        )
+        shown = (f"{each.key} {figures[each.key]:.4g}" for each in scenario.figures)
+        self._say(scenario, name, ", ".join(shown))
+
+    def _say(self, scenario: Work[Brokers], name: str, what: str) -> None:
+        elapsed_s = time.perf_counter() - self._started
+        print(f"{elapsed_s:6.1f} s  {scenario.name:18} {name:12} {what}", file=sys.stderr)
+
+
+def settings_for(scenarios: Iterable[Work[Brokers]], usual: Mapping[str, str]) -> dict[str, str]:
+    """The usual settings and what any of the scenarios needs."""
+    return dict(usual) | dict(item for each in scenarios for item in each.settings)
+
+
+class BrokerComparison(Comparison[RunningBroker]):
+    """Each contestant is one broker."""
+
+    def run(self, scenarios: Sequence[Work[RunningBroker]]) -> None:
+        """Add their rounds to `results`. The fresh ones share the broker of a round."""
+        if fresh := [scenario for scenario in scenarios if scenario.fresh]:
+            self._on_fresh_brokers(fresh)
+        if lasting := [scenario for scenario in scenarios if not scenario.fresh]:
+            self._on_lasting_brokers(lasting)
+
+    @contextmanager
+    def _running(
+        self, name: str, directory: Path, scenarios: Sequence[Work[RunningBroker]]
+    ) -> Iterator[RunningBroker]:
+        settings, software = settings_for(scenarios, SETTINGS), self.contestants[name]
+        broker = RunningBroker(directory, settings, software, packages=self._packages(name))
+        try:
+            if scenarios[0].name != "start":
+                broker.format()
+                broker.start()
+            yield broker
+        finally:
+            broker.kill()
+
+    def _pids(self, brokers: RunningBroker) -> list[int]:
+        return [brokers.pid]

@@ -6,22 +6,24 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import ClassVar, Protocol
+from typing import ClassVar, Generic, Protocol, TypeVar
 
 from harness.broker import RunningBroker
+from harness.cluster import RunningCluster
 
 from bench import accounting
 from bench.floor import Floor
 
 Figures = dict[str, float]
+Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
 
 
 @dataclass(frozen=True)
 class Figure:
     """One row of the report: a measured value, and the promise made about it, if any.
 
-    `ratio_at_most` and `ratio_at_least` bound subject over reference, `at_most` the subject's own
-    median. No ratio asks for more than `report.NEAR_FLOOR` times the floor.
+    `ratio_at_most`, `ratio_below` and `ratio_at_least` bound subject over reference, `at_most` the
+    subject's own median.
     """
 
     key: str
@@ -31,6 +33,7 @@ class Figure:
     at_most: float | None = None
     more_is_better: bool = False
     ratio_at_least: float | None = None
+    ratio_below: float | None = None
 
 
 class Reported(Protocol):
@@ -40,33 +43,44 @@ class Reported(Protocol):
     figures: tuple[Figure, ...]
 
 
-class Scenario(ABC):
-    """Work that a broker is given once per round; it may keep what it made on each broker."""
+class Work(ABC, Generic[Brokers]):
+    """What a broker or a cluster is given once per round; it may keep what it made on each."""
 
     name: str
     figures: tuple[Figure, ...]
-    # What a round will have the broker write, for `machine_memory.touch`.
+    # What a round will have the brokers write, for `machine_memory.touch`.
     new_memory_bytes: int = 0
     # Broker settings that it needs, as (key, value).
     settings: tuple[tuple[str, str], ...] = ()
-    # An extra scenario runs only when it is asked for by name.
+    # Extra work runs only when it is asked for by name.
     extra: bool = False
-    # A scenario with a fresh broker gets a newly started one for every round.
+    # Fresh work gets new processes on empty storage for every round, and no warming up.
     fresh: ClassVar[bool] = False
+    # Rounds before the first that counts. A JVM then gets more for as long as it compiles, but
+    # only until `warm_up_at_most_s` have passed.
+    warm_up_rounds: ClassVar[int] = 0
+    warm_up_at_most_s: float = 15
 
-    def prepare(self, broker: RunningBroker) -> None:  # noqa: B027  # most need nothing
-        """Before the first round on this broker: topics, data."""
+    def prepare(self, brokers: Brokers, /) -> None:
+        """Before the first round on these brokers: topics, data."""
 
     @abstractmethod
-    def run(self, broker: RunningBroker) -> Figures:
+    def run(self, brokers: Brokers, /) -> Figures:
         """One round; the values of `figures` by their keys."""
 
     def run_floor(self, directory: Path) -> Figures | None:
         """One round against the machine's floor (see `floor`); it may lack some figures."""
         return None
 
-    def finish(self, broker: RunningBroker) -> None:  # noqa: B027  # most leave nothing
-        """After the last round on this broker: leave no load behind for the next scenario."""
+    def finish(self, brokers: Brokers, /) -> None:
+        """After the last round on these brokers: leave no load behind for the next scenario."""
+
+
+class Scenario(Work[RunningBroker]):
+    """Work for one broker."""
+
+    # The first may have waited until files of the former scenario were deleted.
+    warm_up_rounds: ClassVar[int] = 3
 
 
 class Stopwatch:

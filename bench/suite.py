@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bench import report
 from bench.__main__ import RESULTS, contestants
-from bench.comparison import Comparison
+from bench.comparison import BrokerComparison
 from bench.scenario import Scenario
 
 
@@ -26,13 +26,10 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     competing = contestants("minikafka", options.reference)
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
-        contest = Comparison(competing, options.rounds, Path(scratch))
+        contest = BrokerComparison(competing, options.rounds, Path(scratch))
         contest.run([each for each in chosen if not each.fresh])
         for scenario in (each for each in chosen if each.fresh):
-            # Each on storage of its own.
-            contest.directory = Path(scratch, scenario.name)
-            contest.directory.mkdir()
-            contest.run([scenario])
+            contest.run([scenario])  # Each on storage of its own.
     names = list(competing)
     print(report.table(chosen, contest.results, names))
     print(f"\nEvery round is in {report.write_json(chosen, contest.results, names, RESULTS)}")

@@ -1,12 +1,9 @@
 """A scenario on a cluster of three nodes, and what its rounds measure."""
 
 import time
-from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
-from pathlib import Path
-from typing import ClassVar
 
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
@@ -14,30 +11,17 @@ from harness.wire import AnswerError
 
 from bench import accounting
 from bench.floor import Floor
-from bench.scenario import Figure, Figures
+from bench.scenario import Work
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 _numbers = count(1)
 
 
-class ClusterScenario(ABC):
-    """Work that a cluster is given once per round."""
+class ClusterScenario(Work[RunningCluster]):
+    """Work for a cluster. If it is `fresh`, its nodes are formatted and not started."""
 
-    name: str
-    figures: tuple[Figure, ...]
-    # What a round will have the brokers write, for `machine_memory.touch`.
-    new_memory_bytes: int = 0
-    # Rounds before the first that counts: a JVM compiles what it runs often.
-    warm_up_rounds: ClassVar[int] = 0
-    # Every round gets nodes of its own, formatted and not started.
-    fresh: ClassVar[bool] = False
-
-    @abstractmethod
-    def run(self, cluster: RunningCluster) -> Figures:
-        """One round; the values of `figures` by their keys."""
-
-    def run_floor(self, directory: Path) -> Figures | None:
-        """One round against the machine's floor, if this work has one."""
-        return None
+    node_count: int = 3
 
 
 class Roles:
@@ -60,6 +44,24 @@ class Roles:
             except AnswerError:
                 return False
         return True
+
+
+def delete_topics(cluster: RunningCluster, *topics: str) -> None:
+    """Delete them; their files are gone on return."""
+    states = [DeleteTopicState(name=topic) for topic in topics]
+    request = DeleteTopicsRequest(topics=states, timeout_ms=10_000)
+
+    def deleted() -> bool:
+        answers = cluster.ask(request, 6).responses
+        return all(each.error_code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) for each in answers)
+
+    def removed() -> bool:
+        prefixes = tuple(f"{topic}-" for topic in topics)
+        names = (path.name for node in cluster.nodes for path in node.log_dir.iterdir())
+        return not any(name.startswith(prefixes) for name in names)
+
+    cluster.until("topics to be deleted", deleted)
+    cluster.until("their files to go", removed)
 
 
 def cpu_s(nodes: Sequence[Node | Floor]) -> float:

@@ -14,10 +14,8 @@ from harness.cluster_node import Node
 from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
 
 from bench import client, floor, frames
-from bench.cluster.scenario import ClusterScenario, Roles, measured, resident_mb
+from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, measured, resident_mb
 from bench.scenario import Figure, Figures
-from minikafka.protocol.errors import ErrorCode
-from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 _RECORD_BYTES = 1024
 _IN_FLIGHT = 8
@@ -56,7 +54,7 @@ class ProduceReplicated(ClusterScenario):
         roles = Roles(cluster)
         produce = frames.produce(roles.topic, _RECORD_BYTES, self._records, _now_ms(), acks=-1)
         figures = self._measure([roles.leader, roles.follower, roles.controller], produce)
-        _delete(cluster, roles.topic)
+        delete_topics(cluster, roles.topic)
         return figures | {"rss_mb": resident_mb(cluster.nodes)}
 
     def run_floor(self, directory: Path) -> Figures:
@@ -77,19 +75,6 @@ class ProduceReplicated(ClusterScenario):
             "client_cpu_s_per_gb": watch.client_s / gigabytes,
             "others": watch.others_s / watch.elapsed_s,
         }
-
-
-def _delete(cluster: RunningCluster, topic: str) -> None:
-    """Delete a topic; its files are gone on return."""
-    request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=10_000)
-
-    def deleted() -> bool:
-        (answer,) = cluster.ask(request, 6).responses
-        return answer.error_code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-
-    cluster.until("the topic to be deleted", deleted)
-    logs = [node.log_dir for node in cluster.nodes]
-    cluster.until("its files to go", lambda: not any(any(log.glob(f"{topic}-*")) for log in logs))
 
 
 class OneAtATime(ClusterScenario):
