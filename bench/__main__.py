@@ -1,4 +1,4 @@
-"""`python -m bench`: compare the brokers, print one table with ratios, write JSON.
+"""`python -m bench`: compare the brokers, print tables with ratios, write JSON.
 
 With --report, as in `make bench`, the experiments follow, and one HTML page has all results.
 """
@@ -15,10 +15,13 @@ from pathlib import Path
 from harness import apache
 from harness.broker import Software
 
-from bench import report
-from bench.comparison import BASELINE, BrokerComparison
+from bench import everyday, report
+from bench.cluster.comparison import ClusterComparison
+from bench.comparison import BASELINE, BrokerComparison, Results
+from bench.everyday.load import Load, cold_notices, runnable
+from bench.everyday.rounds import LoadFailed
 from bench.machine_awake import machine_awake
-from bench.page import comparison_page
+from bench.page import Section, comparison_page
 from bench.scenario import Scenario
 from bench.scenarios import all_scenarios
 from minikafka.experiments.catalogue import EXPERIMENTS
@@ -36,9 +39,20 @@ from minikafka.experiments.runner import (
 
 RESULTS = Path(__file__).with_name("results")
 PAGE = RESULTS / "report.html"
-# Of one round of one scenario on two idle cores, with its share of starting and warming up.
+# Of one round on two idle cores: of a load, and of a scenario with its share of warming up.
+LOAD_ROUND_S = 4.0
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
+BASELINE_HELP = "another checkout, in place of Apache Kafka; beside it with --reference kafka"
+EVERYDAY = (
+    "Everyday loads",
+    "Real clients: franz-go, librdkafka and kafka-producer-perf-test. Every record is counted.",
+)
+SINGLE_COSTS = (
+    "Start, memory and single costs",
+    "A raw client with records of one size for one partition. The floor is what this machine "
+    "needs to move the same bytes and do nothing else.",
+)
 
 
 def arguments() -> argparse.Namespace:
@@ -46,14 +60,23 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5, help="alternations per scenario")
     parser.add_argument(
-        "--only", action="append", metavar="PREFIX", help="scenarios whose names start like this"
+        "--only",
+        action="append",
+        metavar="PREFIX",
+        help=f"scenarios whose names start like this; '{everyday.GROUP}' is the first table",
+    )
+    parser.add_argument(
+        "--warm-up",
+        type=float,
+        default=1.0,
+        metavar="FACTOR",
+        help="stretch or shrink the time that Apache Kafka may take to warm up",
     )
     parser.add_argument("--subject", choices=software, default="minikafka")
     parser.add_argument(
         "--reference",
         choices=[*software, "none"],
-        default="kafka",
-        help="left out when there is no Java ≥ 17, or no way to fetch Apache Kafka",
+        help="by default kafka, which is left out without Java ≥ 17 or a way to fetch it",
     )
     parser.add_argument(
         "--directory", type=Path, help="where the brokers keep their data (default: a scratch one)"
@@ -61,7 +84,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--strict", action="store_true", help="exit 1 when a promise of the table is missed"
     )
-    parser.add_argument("--baseline", type=Path, help="another checkout, in place of Apache Kafka")
+    parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
     parser.add_argument("--list", action="store_true", help="name the scenarios and end")
     parser.add_argument(
         "--report",
@@ -70,8 +93,6 @@ def arguments() -> argparse.Namespace:
     )
     parser.add_argument("--full", action="store_true", help="the full form of the experiments")
     options = parser.parse_args()
-    if options.baseline:
-        options.reference = "minikafka"
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
     if options.report and find_spec("matplotlib") is None:
@@ -79,43 +100,58 @@ def arguments() -> argparse.Namespace:
     return options
 
 
-def contestants(subject: str, reference: str, baseline: Path | None = None) -> dict[str, Software]:
-    """Names for the report; Apache Kafka against itself shows what the noise is."""
-    chosen = {NAMES[Software(subject)]: Software(subject)}
+def contestants(
+    subject: str, reference: str | None, baseline: Path | None = None
+) -> dict[str, Software]:
+    """Subject, reference and baseline by their names in the report.
+
+    With no reference named, it is Apache Kafka unless there is a baseline. Apache Kafka against
+    itself shows what the noise is.
+    """
+    if baseline is not None and not (baseline / "minikafka").is_dir():
+        sys.exit(f"{baseline} is no checkout of minikafka")
     if subject == "kafka" and not apache.available():
         sys.exit("--subject kafka needs Apache Kafka")
+    chosen = {NAMES[Software(subject)]: Software(subject)}
+    reference = reference or ("none" if baseline else "kafka")
+    if reference == "minikafka" or (reference == "kafka" and apache.available()):
+        name = NAMES[Software(reference)]
+        chosen[name if name not in chosen else f"{name} again"] = Software(reference)
     if baseline is not None:
-        if not (baseline / "minikafka").is_dir():
-            sys.exit(f"{baseline} is no checkout of minikafka")
-        return chosen | {BASELINE: Software.MINIKAFKA}
-    if reference == "none" or (reference == "kafka" and not apache.available()):
-        return chosen
-    name = NAMES[Software(reference)]
-    chosen[name if name not in chosen else f"{name} again"] = Software(reference)
+        chosen[BASELINE] = Software.MINIKAFKA
     return chosen
 
 
-def selected(only: list[str] | None) -> list[Scenario]:
-    scenarios = all_scenarios()
+def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
+    """What `--only` chooses for the first table and for the second."""
+    loads, scenarios = everyday.all_loads(), all_scenarios()
     if not only:
-        return [scenario for scenario in scenarios if not scenario.extra]
-    chosen = [scenario for scenario in scenarios if scenario.name.startswith(tuple(only))]
-    if not chosen:
+        return loads, [scenario for scenario in scenarios if not scenario.extra]
+    if everyday.GROUP not in only:
+        loads = [load for load in loads if load.name.startswith(tuple(only))]
+    scenarios = [scenario for scenario in scenarios if scenario.name.startswith(tuple(only))]
+    if not loads and not scenarios:
         sys.exit(f"no scenario starts with {' or '.join(only)}")
-    return chosen
+    return loads, scenarios
 
 
 def announce(
-    options: argparse.Namespace, scenario_count: int, experiments: Sequence[Experiment]
+    options: argparse.Namespace,
+    competing: dict[str, Software],
+    loads: Sequence[Load],
+    scenario_count: int,
+    experiments: Sequence[Experiment],
 ) -> None:
-    """Say what will happen and how long it takes, before anything is fetched or started."""
-    brokers = [Software(each) for each in (options.subject, options.reference) if each != "none"]
-    if apache.java() is None:
-        brokers = [each for each in brokers if each is not Software.APACHE]
-    seconds = scenario_count * options.rounds * sum(ROUND_S[each] for each in brokers)
+    """Say what will happen and how long it takes, before anything is started."""
+    seconds = 0.0
+    for software in competing.values():
+        seconds += scenario_count * options.rounds * ROUND_S[software]
+        seconds += len(loads) * (options.rounds + Load.warm_up_rounds) * LOAD_ROUND_S
+        if software is Software.APACHE:
+            seconds += sum(load.warm_up_at_most_s for load in loads)
     lines = [
-        f"Benchmark of {' and '.join(NAMES[each] for each in brokers)}, about "
-        f"{duration_text(seconds)}: {scenario_count} scenarios, {options.rounds} rounds each."
+        f"Benchmark of {' and '.join(competing)}, about {duration_text(seconds)}: "
+        f"{len(loads) + scenario_count} scenarios, {options.rounds} rounds each."
     ]
     if experiments:
         lines.append(describe_plan(experiments, Options(options.full)))
@@ -125,41 +161,73 @@ def announce(
     print(*lines, sep="\n", end="\n\n", flush=True)
 
 
+def compare(
+    options: argparse.Namespace,
+    competing: dict[str, Software],
+    loads: Sequence[Load],
+    scenarios: Sequence[Scenario],
+) -> Results:
+    """Run all rounds. Raises LoadFailed if a load's client fails or its records do not add up."""
+    with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
+        terms = (competing, options.rounds, Path(scratch), options.baseline)
+        # Without `machine_awake`: a broker under such a load sleeps between requests wherever it
+        # runs, and being woken is a part of what it costs.
+        of_loads = ClusterComparison(*terms)
+        of_loads.run(loads)
+        of_scenarios = BrokerComparison(*terms)
+        with machine_awake():
+            of_scenarios.run(scenarios)
+    return of_loads.results | of_scenarios.results
+
+
 def main() -> int:
     options = arguments()
-    scenarios = selected(options.only)
+    loads, scenarios = selected(options.only)
+    chosen: list[Load | Scenario] = [*loads, *scenarios]
     if options.list:
-        print("\n".join(scenario.name for scenario in scenarios))
+        print("\n".join(each.name for each in chosen))
         return 0
+    for each in chosen:
+        each.warm_up_at_most_s *= options.warm_up
     # A thousand idle connections here and in the broker, which inherits the limit.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 65_536), hard))
-    experiments = EXPERIMENTS if options.report and not options.only else ()
-    announce(options, len(scenarios), experiments)
     competing = contestants(options.subject, options.reference, options.baseline)
+    loads, left_out = runnable(loads)
+    if not loads and not scenarios:
+        sys.exit("\n".join(left_out))
+    for sentence in left_out:
+        print(sentence)
+    experiments = EXPERIMENTS if options.report and not options.only else ()
+    announce(options, competing, loads, len(scenarios), experiments)
     other_load = OtherLoad()
-    with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
-        contest = BrokerComparison(competing, options.rounds, Path(scratch), options.baseline)
-        with machine_awake():
-            contest.run(scenarios)
-    names = list(competing)
-    print(report.table(scenarios, contest.results, names))
-    path = report.write_json(scenarios, contest.results, names, RESULTS)
-    print(f"\nMedians of {options.rounds} rounds; every round is in {path}", flush=True)
+    results, names = compare(options, competing, loads, scenarios), list(competing)
+
+    both = (Section(*EVERYDAY, loads), Section(*SINGLE_COSTS, scenarios))
+    sections = [section for section in both if section.scenarios]
+    measured = [each for section in sections for each in section.scenarios]
+    for section in sections:
+        print(f"\n{section.title}\n\n{report.table(section.scenarios, results, names)}")
+    path = report.write_json(measured, results, names, RESULTS)
+    notices = left_out + cold_notices(loads, results)
+    closing = f"Medians of {options.rounds} rounds; every round is in {path}"
+    print("", *notices, closing, sep="\n", flush=True)
     if options.report:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
-        page = comparison_page(scenarios, contest.results, names, command, other_load.cores())
-        results = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
-        write_html([page, *map(page_of, results)], PAGE)
+        page = comparison_page(sections, results, names, command, other_load.cores(), notices)
+        answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
+        write_html([page, *map(page_of, answers)], PAGE)
         print(f"\nThe report: {PAGE}")
-        if len(results) < len(experiments):
+        if len(answers) < len(experiments):
             return 1
-    return 1 if options.strict and report.missed(scenarios, contest.results, names) else 0
+    return 1 if options.strict and report.missed(measured, results, names) else 0
 
 
 if __name__ == "__main__":
     try:
         with interrupt_on_termination():
             sys.exit(main())
+    except LoadFailed as error:
+        sys.exit(f"The benchmark has failed: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -2,38 +2,51 @@
 
 import time
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from bench import report
 from bench.comparison import Results
 from bench.scenario import Reported
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import describe_machine
-from minikafka.experiments.report.page import Block, Code, Heading, Page, load_notices
+from minikafka.experiments.report.page import Block, Code, Heading, Notice, Page, load_notices
 from minikafka.experiments.table import Row, Table
 
 
+class Section(NamedTuple):
+    """One table of the report, with what is said above it."""
+
+    title: str
+    introduction: str
+    scenarios: Sequence[Reported]
+
+
 def comparison_page(
-    scenarios: Sequence[Reported],
+    sections: Sequence[Section],
     results: Results,
     names: Sequence[str],
     command: str,
     other_load_cores: float | None,
+    notices: Sequence[str],
 ) -> Page:
-    """Pictures of the brokers' CPU time, and the table that the terminal shows."""
-    heading, _rule, *lines = (
-        [cell.strip() for cell in line.strip("|").split("|")]
-        for line in report.table(scenarios, results, names).splitlines()
-    )
+    """The tables that the terminal shows, each with pictures of the brokers' CPU time.
+
+    `notices` has sentences about what could not be measured here, or not well.
+    """
+    scenarios = [scenario for section in sections for scenario in section.scenarios]
     rounds = len(results[scenarios[0].name][names[0]])
     blocks: list[Block] = [
         *load_notices(other_load_cores),
-        *_cpu_charts(scenarios, results),
-        Heading("Measurements"),
+        *map(Notice, notices),
         f"Medians of {rounds} rounds. The ratio is the first broker's figure over the second's, "
-        "taken in each round. "
-        "The floor is what this machine needs to move the same bytes and do nothing else. "
-        "`bench/README.md` describes the scenarios.",
-        Table({key: key for key in heading}, [dict(zip(heading, x, strict=True)) for x in lines]),
+        "taken in each round. `bench/README.md` describes the scenarios.",
+    ]
+    for section in sections:
+        rows = report.rows(section.scenarios, results, names)
+        blocks += [Heading(section.title), section.introduction]
+        blocks.append(Table({key: key for key in rows[0]}, [dict(row) for row in rows]))
+        blocks += _cpu_charts(section.scenarios, results)
+    blocks += [
         Heading("Repeat it"),
         Code(command, "sh"),
         f"Run of {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. {describe_machine()}.",
@@ -42,7 +55,7 @@ def comparison_page(
     if len(names) == 1:
         summary = "Measured alone. With Java and Maven, `make bench` compares it with Apache Kafka."
         return Page("comparison", f"How fast is {names[0]} here?", summary, blocks)
-    summary = f"Both get the same work from the same client, in turn. {missed}"
+    summary = f"Each gets the same work from the same clients, in turn. {missed}"
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 
 

@@ -1,6 +1,7 @@
 """The table people read and the JSON programs read: medians of rounds, ratios, kept promises."""
 
 import json
+import operator
 import platform
 import statistics
 import sys
@@ -13,9 +14,7 @@ from pathlib import Path
 from harness import apache
 
 from bench.comparison import BASELINE, FLOOR, Results
-from bench.scenario import Figure, Reported
-
-NEAR_FLOOR = 1.2
+from bench.scenario import Figure, Figures, Reported
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -40,55 +39,79 @@ def _show(value: float | None) -> str:
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
-def _promise(figure: Figure, own: float, to_other: float | None, to_floor: float | None) -> str:
+def _promise(figure: Figure, own: float, to_other: float | None) -> str:
     """What was promised and whether this run kept it."""
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
-    if figure.ratio_at_most is not None:
-        promise = f"≤ {figure.ratio_at_most} ×"
-        is_kept = to_other is not None and to_other <= figure.ratio_at_most
-        is_near_floor = to_floor is not None and to_floor <= NEAR_FLOOR
-    elif figure.ratio_at_least is not None:
-        promise = f"≥ {figure.ratio_at_least} ×"
-        is_kept = to_other is not None and to_other >= figure.ratio_at_least
-        is_near_floor = to_floor is not None and to_floor >= 1 / NEAR_FLOOR
-    else:
-        return ""
-    if is_kept:
-        return f"{promise} ok"
-    if is_near_floor:
-        return f"{promise} ok: {_show(to_floor)} × floor"
-    return f"{promise} {'?' if to_other is None else 'MISSED'}"
+    for sign, holds, bound in (
+        ("≤", operator.le, figure.ratio_at_most),
+        ("<", operator.lt, figure.ratio_below),
+        ("≥", operator.ge, figure.ratio_at_least),
+    ):
+        if bound is not None:
+            verdict = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
+            return f"{sign} {bound} × {verdict}"
+    return ""
+
+
+def _ratio_to(
+    other: str, rounds: dict[str, list[Figures]], names: Sequence[str], figure: Figure
+) -> float | None:
+    return ratio(rounds[names[0]], rounds[other], figure.key)
+
+
+def _cells(
+    figure: Figure, rounds: dict[str, list[Figures]], names: Sequence[str]
+) -> dict[str, str]:
+    medians = {name: median(rounds[name], figure.key) for name in names}
+    cells = {"figure": figure.label, "unit": figure.unit}
+    cells |= {name: _show(value) for name, value in medians.items()}
+    ratios = [_ratio_to(name, rounds, names, figure) for name in names[1:]] or [None]
+    headings = ["ratio", *(f"to {name}" for name in names[2:])]
+    cells |= dict(zip(headings, map(_show, ratios), strict=True))
+    floors = rounds.get(FLOOR, [])
+    cells[FLOOR] = _show(median(floors, figure.key) if floors and figure.key in floors[0] else None)
+    own = sorted(figures[figure.key] for figures in rounds[names[0]])
+    cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
+    # Promises are about Apache Kafka, not about another checkout.
+    cells["promise"] = (
+        "" if BASELINE in names[:2] else _promise(figure, medians[names[0]], ratios[0])
+    )
+    return cells
+
+
+def rows(
+    scenarios: Sequence[Reported], results: Results, names: Sequence[str]
+) -> list[dict[str, str]]:
+    """One row per figure, as heading to cell; without a floor if no scenario has one.
+
+    "ratio" is of the first contestant to the second; a third has a column of ratios of its own.
+    """
+    found = [
+        {"scenario": "" if index else scenario.name} | _cells(figure, results[scenario.name], names)
+        for scenario in scenarios
+        for index, figure in enumerate(scenario.figures)
+    ]
+    if not any(results[scenario.name].get(FLOOR) for scenario in scenarios):
+        for row in found:
+            del row[FLOOR]
+    return found
 
 
 def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> str:
-    """One line per figure; the ratio is of the first contestant to the second."""
-    rows = [["scenario", "figure", "unit", *names, "ratio", FLOOR, "spread", "promise"]]
-    for scenario in scenarios:
-        label = scenario.name
-        for figure in scenario.figures:
-            rounds = [results[scenario.name][name] for name in names]
-            values = [median(of, figure.key) for of in rounds]
-            to_other = ratio(rounds[0], rounds[1], figure.key) if len(rounds) > 1 else None
-            own = sorted(figures[figure.key] for figures in rounds[0])
-            spread = f"{_show(own[0])}–{_show(own[-1])}"
-            floors = results[scenario.name].get(FLOOR, [])
-            floor = median(floors, figure.key) if floors and figure.key in floors[0] else None
-            to_floor = ratio(rounds[0], floors, figure.key)
-            promise = "" if BASELINE in names else _promise(figure, values[0], to_other, to_floor)
-            cells = [_show(value) for value in (*values, to_other, floor)]
-            rows.append([label, figure.label, figure.unit, *cells, spread, promise])
-            label = ""
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    rows.insert(1, ["-" * width for width in widths])
+    """The rows of at least one scenario, as Markdown that is also readable in a terminal."""
+    found = rows(scenarios, results, names)
+    lines = [list(found[0]), *(list(row.values()) for row in found)]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    lines.insert(1, ["-" * width for width in widths])
     return "\n".join(
         "| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + " |"
-        for row in rows
+        for row in lines
     )
 
 
 def missed(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> int:
-    return table(scenarios, results, names).count("MISSED")
+    return sum("MISSED" in row["promise"] for row in rows(scenarios, results, names))
 
 
 def _package(name: str) -> str | None:
@@ -131,10 +154,15 @@ def write_json(
                         "label": figure.label,
                         "unit": figure.unit,
                         "ratio_at_most": figure.ratio_at_most,
+                        "ratio_below": figure.ratio_below,
                         "ratio_at_least": figure.ratio_at_least,
                         "at_most": figure.at_most,
                         "median": {
                             name: median(results[scenario.name][name], figure.key) for name in names
+                        },
+                        "ratio_to": {
+                            name: _ratio_to(name, results[scenario.name], names, figure)
+                            for name in names[1:]
                         },
                     }
                     for figure in scenario.figures

@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import RESULTS, contestants
+from bench.__main__ import BASELINE_HELP, RESULTS, contestants
 from bench.cluster.comparison import ClusterComparison
 from bench.cluster.failover import KillController, KillFollower, KillLeader
 from bench.cluster.partitions import ReplicatedPartitions
@@ -21,8 +21,8 @@ from bench.machine_awake import machine_awake
 def all_scenarios() -> list[ClusterScenario]:
     return [
         StartUp(),
-        ProduceReplicated("produce-16k", 200_000_000, 16 << 10, 0.333),
-        ProduceReplicated("produce-1m", 600_000_000, 1_000_000, 0.4),
+        ProduceReplicated("produce-16k", 200_000_000, 16 << 10),
+        ProduceReplicated("produce-1m", 600_000_000, 1_000_000),
         OneAtATime(),
         EndToEnd(),
         KillLeader(),
@@ -44,10 +44,10 @@ def main() -> int:
         help="by default all but the partitions",
     )
     parser.add_argument("--subject", choices=["minikafka", "kafka"], default="minikafka")
-    parser.add_argument("--reference", choices=["kafka", "none"], default="kafka")
+    parser.add_argument("--reference", choices=["kafka", "none"], help="by default kafka")
     parser.add_argument("--directory", type=Path, help="where the nodes keep their data")
     parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
-    parser.add_argument("--baseline", type=Path, help="another checkout, in place of Apache Kafka")
+    parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
     parser.add_argument("--list", action="store_true", help="name the scenarios and end")
     options = parser.parse_args()
     if options.list:

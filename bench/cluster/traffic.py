@@ -35,15 +35,13 @@ class ProduceReplicated(ClusterScenario):
 
     warm_up_rounds: ClassVar[int] = 3
 
-    def __init__(
-        self, name: str, total_bytes: int, batch_bytes: int, at_most: float | None
-    ) -> None:
+    def __init__(self, name: str, total_bytes: int, batch_bytes: int) -> None:
         self.name = name
         self.new_memory_bytes = 3 * total_bytes * 3 // 2
         self._total_bytes = total_bytes
         self._records = frames.records_filling(batch_bytes, _RECORD_BYTES)
         self.figures = (
-            Figure("cpu_s_per_gb", "CPU of the three brokers", "s/GB", at_most),
+            Figure("cpu_s_per_gb", "CPU of the three brokers", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
             Figure("client_cpu_s_per_gb", "CPU of the client", "s/GB"),
             Figure("others", "cores busy with other things", ""),

@@ -37,7 +37,6 @@ class Compaction(Scenario):
     one 100 B record at a time is produced elsewhere, whose waits are compared with those before.
     """
 
-    extra = True
     # The cleaner begins when it is given something to do, not up to 15 s later.
     settings = (("log.cleaner.backoff.ms", "50"),)
 
@@ -56,7 +55,7 @@ class Compaction(Scenario):
                 f"log of {record_bytes} B values, {records // keys} per key",
                 "MB/s",
                 more_is_better=True,
-                ratio_at_least=1.5,
+                ratio_at_least=1.5 if varied else None,
             ),
             Figure("cpu_s_per_gb", "broker CPU", "s/GB"),
             Figure("before_p99_ms", "one acked produce at a time before, p99", "ms"),

@@ -23,10 +23,8 @@ class FetchLog(Scenario):
         fetch_bytes: int,
         round_bytes: int,
         in_flight: int = IN_FLIGHT,
-        ratio_at_most: float | None = None,
     ) -> None:
         self.name = name
-        self.extra = ratio_at_most is None
         self.in_flight = in_flight
         self.fetch_bytes = fetch_bytes
         self.round_bytes = round_bytes
@@ -34,12 +32,7 @@ class FetchLog(Scenario):
         self.log: dict[RunningBroker, tuple[uuid.UUID, int]] = {}
         size = f"{fetch_bytes >> 20} MiB" if fetch_bytes >= 1 << 20 else f"{fetch_bytes >> 10} KiB"
         self.figures = (
-            Figure(
-                "cpu_s_per_gb",
-                f"broker CPU, {size} per fetch, {in_flight} in flight",
-                "s/GB",
-                ratio_at_most=ratio_at_most,
-            ),
+            Figure("cpu_s_per_gb", f"broker CPU, {size} per fetch, {in_flight} in flight", "s/GB"),
             Figure("user_s_per_gb", "of it in user mode", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
             Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),

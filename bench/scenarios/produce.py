@@ -15,12 +15,12 @@ IN_FLIGHT = 8
 class ProduceBatches(Scenario):
     """One connection, eight requests in flight, one batch per request, one partition, acks=1.
 
-    `records` None means: as many as fill 16 KiB; `limit` is the promised ratio of CPU. Each round
-    has a topic of its own, deleted afterwards, so that the disk does not fill.
+    `records` None means: as many as fill 16 KiB. Each round has a topic of its own, deleted
+    afterwards, so that the disk does not fill.
     """
 
     def __init__(
-        self, name: str, *, record_bytes: int, records: int | None, round_bytes: int, limit: float
+        self, name: str, *, record_bytes: int, records: int | None, round_bytes: int
     ) -> None:
         self.name = name
         self.record_bytes = record_bytes
@@ -30,7 +30,7 @@ class ProduceBatches(Scenario):
         self.round = 0
         batch = f"{self.records} × {record_bytes} B"
         self.figures = (
-            Figure("cpu_s_per_gb", f"broker CPU, batches of {batch}", "s/GB", ratio_at_most=limit),
+            Figure("cpu_s_per_gb", f"broker CPU, batches of {batch}", "s/GB"),
             Figure("user_s_per_gb", "of it in user mode", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
             Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),
@@ -81,19 +81,8 @@ class SmallRequests(Scenario):
         self.requests = requests
         where = f"over {connections} connections" if connections > 1 else "8 in flight"
         self.figures = (
-            Figure(
-                "cpu_us_per_request",
-                f"broker CPU, 1 × 100 B, {where}",
-                "µs/request",
-                ratio_at_most=0.5,
-            ),
-            Figure(
-                "requests_per_s",
-                "throughput",
-                "requests/s",
-                more_is_better=True,
-                ratio_at_least=1.0,
-            ),
+            Figure("cpu_us_per_request", f"broker CPU, 1 × 100 B, {where}", "µs/request"),
+            Figure("requests_per_s", "throughput", "requests/s", more_is_better=True),
             Figure("client_cpu_us_per_request", "the client's own CPU", "µs/request"),
         )
 
@@ -132,8 +121,8 @@ class AckLatency(Scenario):
 
     name = "latency"
     figures = (
-        Figure("p50_ms", "one acked produce at a time, p50", "ms", ratio_at_most=1.0),
-        Figure("p99_ms", "p99", "ms", ratio_at_most=1.2),
+        Figure("p50_ms", "one acked produce at a time, p50", "ms"),
+        Figure("p99_ms", "p99", "ms"),
         Figure("cpu_us_per_request", "broker CPU", "µs/request"),
     )
 

@@ -16,7 +16,7 @@ class Start(Scenario):
     name = "start"
     fresh = True
     figures = (
-        Figure("first_answer_ms", "exec → first answered ApiVersions", "ms", at_most=250),
+        Figure("first_answer_ms", "exec → first answered ApiVersions", "ms", ratio_below=0.1),
         Figure("format_ms", "formatting the storage before", "ms"),
         Figure("cpu_s", "CPU until idle", "s"),
         Figure("idle_rss_mb", f"RSS after {IDLE_S:.0f} s idle", "MB", at_most=50),

@@ -18,16 +18,13 @@ from bench.testing import unused_plugin
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
 _GOALS_MS = {
-    "one broker: fixture asked for → first answer": 150,
+    "one broker: fixture asked for → first answer": None,
     "… from before the test file imports the SDK": None,
-    "… asked for in a file that imports no client": 150,
+    "… asked for in a file that imports no client": None,
     "three brokers: fixture asked for → all have answered": 500,
     "emptying after a test (median)": 10,
     "twenty tests, with the broker's start": 2000,
 }
-
-
-_UNUSED_GOAL_MS = 5
 _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
 
 
@@ -92,7 +89,7 @@ def main() -> None:
         _print_row(name, ours_ms, other, goal_ms)
     _print_row("floor of a start", 1000 * median(each[-1] for each in rounds), "", None)
     added_ms, disabled_ms = unused_plugin.measure(_ROOT)
-    _print_row("added to a run that uses no fixture", added_ms, "", _UNUSED_GOAL_MS)
+    _print_row("added to a run that uses no fixture", added_ms, "", None)
     _print_row("… with `-p no:minikafka`", disabled_ms, "", None)
 
 

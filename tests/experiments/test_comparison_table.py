@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from bench import report
-from bench.comparison import FLOOR, turns
+from bench.comparison import BASELINE, FLOOR, is_warm, turns
 from bench.scenario import Figure
 
 SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio_at_most=0.5),))
@@ -17,8 +17,8 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
         # The machine changes its speed within the second round, which misleads plain medians.
         ([4, 8, 8], [10, 10, 20], [], "0.4", "ok"),
         ([6, 6, 12], [10, 20, 20], [], "0.6", "MISSED"),
-        ([11, 22, 22], [20, 40, 40], [10, 10, 20], "0.55", "ok: 1.1 × floor"),
-        ([13, 13, 26], [20, 20, 40], [10, 20, 20], "0.65", "MISSED"),
+        # Being near the floor excuses nothing.
+        ([11, 22, 22], [20, 40, 40], [10, 20, 20], "0.55", "MISSED"),
         ([1, 1, 1], [0, 0, 0], [], "–", "?"),
     ],
 )
@@ -34,3 +34,29 @@ def test_ratios_are_of_each_round(own, other, floor, ratio, promise):
 def test_the_subject_runs_between_floor_and_reference():
     orders = [turns(["own", "other"], number) for number in range(2)]
     assert orders == [[FLOOR, "own", "other"], ["other", "own", FLOOR]]
+
+
+def test_the_subject_runs_between_baseline_and_reference():
+    assert turns(["own", "other", BASELINE], 0) == [FLOOR, BASELINE, "own", "other"]
+
+
+def test_a_baseline_has_its_own_ratio_and_no_part_in_promises():
+    results = {"load": {"own": [{"cpu": 4}], "other": [{"cpu": 10}], BASELINE: [{"cpu": 5}]}}
+    (row,) = report.rows([SCENARIO], results, ["own", "other", BASELINE])
+    assert (row["ratio"], row["to baseline"], row["promise"]) == ("0.4", "0.8", "≤ 0.5 × ok")
+    (row,) = report.rows([SCENARIO], results, ["own", BASELINE])
+    assert (row["ratio"], row["promise"]) == ("0.8", "")
+
+
+def test_a_draw_is_not_below_the_reference():
+    scenario = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio_below=1.0),))
+    results = {"load": {"own": [{"cpu": 4}], "other": [{"cpu": 4}]}}
+    assert report.missed([scenario], results, ["own", "other"]) == 1
+
+
+@pytest.mark.parametrize(
+    ("shares", "warm"),
+    [([0.01], False), ([0.4, 0.01], False), ([0.01, 0.01, 0.2], False), ([0.4, 0.03, 0.01], True)],
+)
+def test_one_quiet_round_does_not_make_a_jvm_warm(shares, warm):
+    assert is_warm(shares) is warm

@@ -1,0 +1,37 @@
+"""The loads that people run, made by real clients: the first table of the benchmark."""
+
+from bench.everyday.clients import FranzGo, Librdkafka, PerfTest
+from bench.everyday.load import Load
+
+GROUP = "everyday"
+"""What `--only` takes for all of them."""
+
+
+def all_loads() -> list[Load]:
+    """A new object of each, in the order of the table.
+
+    A JVM is given longest to warm up where it meets code for the first time.
+    """
+    return [
+        Load("orders-plain", FranzGo(4, 3, records_per_s=10_000), 0.5, warm_up_at_most_s=60),
+        Load("orders-lz4", FranzGo(4, 3, records_per_s=10_000, lz4=True), 0.5),
+        Load(
+            "services",
+            FranzGo(120, 80, records_per_s=2_000, time_first_records=True),
+            0.5,
+            topic_count=40,
+            partition_count=6,
+            warm_up_at_most_s=25,
+        ),
+        Load(
+            "orders-rf3",
+            FranzGo(4, 3, records_per_s=5_000),
+            0.5,
+            node_count=3,
+            warm_up_at_most_s=110,
+        ),
+        Load("bulk-franz-go", FranzGo(1, 0, records=1_200_000), 1.5),
+        Load("bulk-lz4", FranzGo(1, 0, records=1_200_000, lz4=True), 0.47),
+        Load("bulk-librdkafka", Librdkafka(records=750_000), 1.0),
+        Load("perf-test", PerfTest(records=200_000, record_bytes=1024), cpu_ratio_below=1.0),
+    ]

@@ -1,0 +1,143 @@
+"""The clients that make the loads: franz-go, librdkafka and Apache Kafka's own perf test."""
+
+import json
+import shutil
+import subprocess
+import sys
+import time
+from dataclasses import asdict, dataclass
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Protocol
+
+from harness import apache
+from harness.broker import PROJECT
+from harness.cluster import RunningCluster
+
+from bench import accounting
+from bench.everyday.rounds import (
+    EndOffsets,
+    Outcome,
+    end_offsets,
+    record_count,
+    run_program,
+    running,
+)
+
+GO_SOURCES = Path(__file__).with_name("franz")
+_GO_PROGRAM = PROJECT / "build/bench/franz"
+_LIBRDKAFKA_PROGRAM = Path(__file__).with_name("librdkafka_producer.py")
+# In the log, with key and header: the mean of sizes whose median is 300 bytes.
+_MEAN_RECORD_BYTES = 420
+
+
+class Client(Protocol):
+    """A client program with the work that it is given in each round."""
+
+    @property
+    def reads_along(self) -> bool:
+        """Whether consumers read the records as they are written."""
+
+    @property
+    def written_bytes(self) -> int:
+        """About how much a round adds to the logs, before compression and replication."""
+
+    def install(self) -> str | None:
+        """Make the program ready; where that is impossible, say what is lacking."""
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        """One round on these topics. Raises LoadFailed if the program fails."""
+
+
+@dataclass(frozen=True)
+class FranzGo:
+    """Keyed JSON of varying size with a header. The fields are those of `plan` in franz/main.go."""
+
+    producers: int
+    consumers: int
+    records_per_s: int = 0
+    seconds: float = 3.0
+    records: int = 0
+    lz4: bool = False
+    time_first_records: bool = False
+
+    @property
+    def reads_along(self) -> bool:
+        return self.consumers > 0
+
+    @property
+    def written_bytes(self) -> int:
+        return (self.records or round(self.records_per_s * self.seconds)) * _MEAN_RECORD_BYTES
+
+    def install(self) -> str | None:
+        compiler = shutil.which("go")
+        if compiler is None:
+            return "franz-go needs Go, which is not installed"
+        command = [compiler, "build", "-buildvcs=false", "-o", str(_GO_PROGRAM), "."]
+        built = subprocess.run(command, cwd=GO_SOURCES, capture_output=True, text=True, check=False)
+        if built.returncode:
+            reason = built.stderr.strip().rpartition("\n")[2]
+            return f"Go could not build the franz-go program ({reason})"
+        return None
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        plan = asdict(self) | {"brokers": cluster.bootstrap.split(","), "end_offsets": topics}
+        return run_program(cluster, [str(_GO_PROGRAM), json.dumps(plan)])
+
+
+@dataclass(frozen=True)
+class Librdkafka:
+    """One producer of confluent-kafka, as fast as it goes: keyed random bytes of varying size."""
+
+    records: int
+    reads_along = False
+
+    @property
+    def written_bytes(self) -> int:
+        return self.records * _MEAN_RECORD_BYTES
+
+    def install(self) -> str | None:
+        return None if find_spec("confluent_kafka") else "confluent-kafka is not installed"
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        (topic,) = topics
+        arguments = [cluster.bootstrap, topic, str(self.records)]
+        return run_program(cluster, [sys.executable, str(_LIBRDKAFKA_PROGRAM), *arguments])
+
+
+@dataclass(frozen=True)
+class PerfTest:
+    """kafka-producer-perf-test, as fast as it goes: records of one size without keys."""
+
+    records: int
+    record_bytes: int
+    reads_along = False
+
+    @property
+    def written_bytes(self) -> int:
+        return self.records * self.record_bytes
+
+    def install(self) -> str | None:
+        try:
+            apache.install()
+        except RuntimeError as error:
+            return f"kafka-producer-perf-test comes with Apache Kafka: {error}"
+        return None
+
+    def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
+        (topic,) = topics
+        arguments = ["--bootstrap-server", cluster.bootstrap, "--topic", topic]
+        arguments += ["--num-records", str(self.records), "--record-size", str(self.record_bytes)]
+        arguments += ["--throughput", "-1"]
+        tool = apache.TOOLS["kafka-producer-perf-test"]
+        with running(apache.command(tool, arguments, apache.TOOL_FLAGS)) as program:
+            # The tool does not say when it begins, and its JVM's start is not to be measured.
+            while not (early := record_count(end_offsets(cluster, [topic])) - record_count(topics)):
+                if program.process.poll() is not None:
+                    raise program.failure()
+                time.sleep(0.02)
+            with accounting.spending([node.pid for node in cluster.nodes]) as spent:
+                # Only the last of its lines has percentiles; it begins "N records sent".
+                summary = program.line_with("99th")
+        acknowledged = int(summary.split()[0])
+        return Outcome(spent, acknowledged, measured=acknowledged - early)

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// As in the Java client and librdkafka.
+	fetchMaxWait = 500 * time.Millisecond
+	// Both are shorter than by default, so that a group forms quickly and commits within a round.
+	heartbeatInterval = 500 * time.Millisecond
+	commitInterval    = 2 * time.Second
+	// For the fetch connections and sessions to be opened after the last assignment.
+	settlingTime = 200 * time.Millisecond
+)
+
+type offsets = map[string]map[int32]kgo.Offset
+
+// consumers are a new group for each topic.
+type consumers struct {
+	work    plan
+	clients []*kgo.Client
+	polling sync.WaitGroup
+	// owned has the number of partitions of each consumer.
+	owned []atomic.Int64
+	// assignedAt is when the last assignment came, in nanoseconds of Unix time.
+	assignedAt atomic.Int64
+}
+
+func startConsumers(work plan, book *ledger) *consumers {
+	all := &consumers{work: work, owned: make([]atomic.Int64, work.Consumers)}
+	topics := work.topics()
+	round := time.Now().UnixMilli()
+	for index := range work.Consumers {
+		topic := topics[index%len(topics)]
+		owned := &all.owned[index]
+		client, err := kgo.NewClient(
+			kgo.SeedBrokers(work.Brokers...),
+			kgo.ConsumeTopics(topic),
+			kgo.ConsumerGroup(fmt.Sprintf("%s-%d", topic, round)),
+			// An eager balancer settles in one rebalance, the cooperative one in two.
+			kgo.Balancers(kgo.RangeBalancer()),
+			kgo.FetchMaxWait(fetchMaxWait),
+			kgo.HeartbeatInterval(heartbeatInterval),
+			kgo.AutoCommitInterval(commitInterval),
+			kgo.AdjustFetchOffsetsFn(func(_ context.Context, assigned offsets) (offsets, error) {
+				all.assignedAt.Store(time.Now().UnixNano())
+				owned.Store(int64(len(assigned[topic])))
+				skipEarlierRounds(assigned[topic], work.EndOffsets[topic])
+				return assigned, nil
+			}),
+		)
+		must(err)
+		all.clients = append(all.clients, client)
+		all.polling.Go(func() { poll(client, book) })
+	}
+	return all
+}
+
+// skipEarlierRounds sets the partitions without a committed offset to where this round begins.
+func skipEarlierRounds(assigned map[int32]kgo.Offset, endOffsets []int64) {
+	for partition, offset := range assigned {
+		if offset.EpochOffset().Offset < 0 {
+			assigned[partition] = kgo.NewOffset().At(endOffsets[partition])
+		}
+	}
+}
+
+func poll(client *kgo.Client, book *ledger) {
+	for {
+		fetches := client.PollFetches(context.Background())
+		if fetches.IsClientClosed() {
+			return
+		}
+		// The client tries again; if records are lost by it, the ledger tells.
+		fetches.EachError(func(topic string, partition int32, err error) {
+			log.Printf("fetching %s-%d: %v", topic, partition, err)
+		})
+		book.read(fetches.Records())
+	}
+}
+
+// settled reports whether every consumer has partitions and no partition has two consumers.
+func (c *consumers) settled() bool {
+	if len(c.clients) == 0 {
+		return true
+	}
+	var unowned int64
+	for _, partitions := range c.work.EndOffsets {
+		unowned += int64(len(partitions))
+	}
+	for index := range c.owned {
+		count := c.owned[index].Load()
+		if count == 0 {
+			return false
+		}
+		unowned -= count
+	}
+	return unowned == 0 && time.Since(time.Unix(0, c.assignedAt.Load())) > settlingTime
+}
+
+// close commits first: else a partition of one who leaves would be read again by one who stays.
+func (c *consumers) close() {
+	var committing sync.WaitGroup
+	for _, client := range c.clients {
+		committing.Go(func() { must(client.CommitUncommittedOffsets(context.Background())) })
+	}
+	committing.Wait()
+	closeAll(c.clients)
+	c.polling.Wait()
+}

@@ -1,0 +1,20 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestALostRecordIsNotMadeUpForByARepeatedOne(t *testing.T) {
+	book := newLedger(true)
+	var records []*kgo.Record
+	for range 3 {
+		records = append(records, &kgo.Record{Headers: []kgo.RecordHeader{{Value: book.stamp()}}})
+		book.acknowledged.Add(1)
+	}
+	book.read([]*kgo.Record{records[0], records[1], records[1], {}})
+	if got := book.outcome(true); got.Unread != 1 || got.Surplus != 2 {
+		t.Errorf("one is unread, one repeated and one foreign, but the outcome is %+v", got)
+	}
+}

@@ -1,0 +1,99 @@
+// Command franz makes one round of an everyday load with franz-go.
+//
+// Its only argument is a plan as JSON. It prints "begin" once all clients are connected, "end" once
+// the last record is acknowledged and read, and then an outcome as one line of JSON. The benchmark
+// reads the brokers' CPU clocks at the first two lines and judges the third.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"slices"
+	"time"
+)
+
+// How long anything may take that should take a moment: joining, connecting, the last records.
+const patience = 60 * time.Second
+
+// plan is the work of one round.
+type plan struct {
+	Brokers []string `json:"brokers"`
+	// EndOffsets has the topics, and for each partition where this round's records will begin.
+	EndOffsets map[string][]int64 `json:"end_offsets"`
+	// Producers and consumers are dealt out to the topics; the consumers of a topic are a group.
+	Producers int `json:"producers"`
+	Consumers int `json:"consumers"`
+	// With a rate, which is of all producers together, the round lasts for Seconds after "begin".
+	RecordsPerSecond float64 `json:"records_per_s"`
+	Seconds          float64 `json:"seconds"`
+	// Without a rate, this many records are sent as fast as they go.
+	Records int64 `json:"records"`
+	Lz4     bool  `json:"lz4"`
+	// TimeFirstRecords counts the latency of records sent while the producers were connecting.
+	TimeFirstRecords bool `json:"time_first_records"`
+}
+
+func (p plan) topics() []string {
+	return slices.Sorted(maps.Keys(p.EndOffsets))
+}
+
+func main() {
+	log.SetFlags(0)
+	if len(os.Args) != 2 {
+		log.Fatal("usage: franz PLAN")
+	}
+	var work plan
+	must(json.Unmarshal([]byte(os.Args[1]), &work))
+
+	book := newLedger(work.Consumers > 0)
+	readers := startConsumers(work, book)
+	waitFor("the groups to share their partitions", readers.settled)
+	writers := startProducers(work, book)
+	waitFor("an acknowledgement to every producer", writers.connected)
+	if work.RecordsPerSecond > 0 {
+		// What has queued up behind the connecting is not the steady load yet.
+		time.Sleep(100 * time.Millisecond)
+	}
+
+	book.begin()
+	fmt.Println("begin")
+	if work.RecordsPerSecond > 0 {
+		time.Sleep(time.Duration(work.Seconds * float64(time.Second)))
+		writers.stop()
+	}
+	writers.wait()
+	// Records that never arrive are not an error here: the outcome counts them.
+	eventually(book.allRead)
+	fmt.Println("end")
+
+	writers.close()
+	readers.close()
+	must(json.NewEncoder(os.Stdout).Encode(book.outcome(work.TimeFirstRecords)))
+}
+
+// eventually reports whether the condition comes true in time.
+func eventually(condition func() bool) bool {
+	deadline := time.Now().Add(patience)
+	for !condition() {
+		if time.Now().After(deadline) {
+			return false
+		}
+		time.Sleep(2 * time.Millisecond)
+	}
+	return true
+}
+
+func waitFor(what string, condition func() bool) {
+	if !eventually(condition) {
+		log.Fatalf("waited %v for %s", patience, what)
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}

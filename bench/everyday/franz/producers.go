@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	linger           = 5 * time.Millisecond
+	keyCount         = 50_000
+	valueCount       = 4096
+	medianValueBytes = 300
+	maxValueBytes    = 4000
+	// Of the logarithm of a value's size: nine values of ten have 110 to 800 bytes.
+	sizeDeviation = 0.6
+)
+
+// producers are independent clients, each with its own connections, as separate services have.
+type producers struct {
+	work    plan
+	book    *ledger
+	values  [][]byte
+	clients []*kgo.Client
+	sending sync.WaitGroup
+	// answered counts the producers that have had an acknowledgement.
+	answered atomic.Int64
+	stopped  atomic.Bool
+}
+
+// startProducers lets all of them connect at once. They are idempotent and wait for all replicas,
+// which is franz-go's default.
+func startProducers(work plan, book *ledger) *producers {
+	all := &producers{work: work, book: book, values: jsonValues()}
+	codec := kgo.NoCompression()
+	if work.Lz4 {
+		codec = kgo.Lz4Compression()
+	}
+	topics := work.topics()
+	for index := range work.Producers {
+		client, err := kgo.NewClient(
+			kgo.SeedBrokers(work.Brokers...),
+			kgo.DefaultProduceTopic(topics[index%len(topics)]),
+			kgo.ProducerLinger(linger),
+			kgo.ProducerBatchCompression(codec),
+		)
+		must(err)
+		all.clients = append(all.clients, client)
+	}
+	for index, client := range all.clients {
+		all.sending.Go(func() { all.send(client, rand.New(rand.NewPCG(uint64(index), 0))) })
+	}
+	return all
+}
+
+// send is the life of one producer.
+func (p *producers) send(client *kgo.Client, random *rand.Rand) {
+	var first sync.Once
+	acknowledged := func(_ *kgo.Record, err error) {
+		if err != nil {
+			log.Fatalf("a record was refused: %v", err)
+		}
+		p.book.acknowledged.Add(1)
+		first.Do(func() { p.answered.Add(1) })
+	}
+	share := float64(p.work.Producers)
+	next := time.Now()
+	for sent := 0.0; !p.stopped.Load(); sent++ {
+		if p.work.RecordsPerSecond > 0 {
+			// Records come independently of each other, and of how quickly the broker answers.
+			pause := random.ExpFloat64() * share / p.work.RecordsPerSecond
+			next = next.Add(time.Duration(pause * float64(time.Second)))
+			if !p.sleepUntil(next) {
+				break
+			}
+		} else if sent >= float64(p.work.Records)/share {
+			break
+		}
+		client.Produce(context.Background(), p.record(random), acknowledged)
+	}
+	flushing, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if client.Flush(flushing) != nil {
+		log.Fatalf("waited %v for the last acknowledgements", patience)
+	}
+}
+
+// sleepUntil returns false if the round is over before: one long pause must not prolong it.
+func (p *producers) sleepUntil(moment time.Time) bool {
+	for time.Now().Before(moment) && !p.stopped.Load() {
+		time.Sleep(min(time.Until(moment), 20*time.Millisecond))
+	}
+	return !p.stopped.Load()
+}
+
+func (p *producers) record(random *rand.Rand) *kgo.Record {
+	return &kgo.Record{
+		Key:     strconv.AppendInt([]byte("account-"), random.Int64N(keyCount), 10),
+		Value:   p.values[random.IntN(valueCount)],
+		Headers: []kgo.RecordHeader{{Key: "trace", Value: p.book.stamp()}},
+	}
+}
+
+func (p *producers) connected() bool { return p.answered.Load() == int64(len(p.clients)) }
+
+func (p *producers) stop() { p.stopped.Store(true) }
+
+// wait returns when everything that was sent is acknowledged.
+func (p *producers) wait() { p.sending.Wait() }
+
+func (p *producers) close() { closeAll(p.clients) }
+
+// jsonValues are orders with so many lines that their sizes are log-normal; the same in every run.
+func jsonValues() [][]byte {
+	random := rand.New(rand.NewPCG(0, 1))
+	values := make([][]byte, valueCount)
+	for index := range values {
+		size := min(maxValueBytes, medianValueBytes*math.Exp(sizeDeviation*random.NormFloat64()))
+		value := fmt.Appendf(nil, `{"id":"%016x","lines":[`, random.Uint64())
+		for float64(len(value)) < size {
+			value = fmt.Appendf(value, `{"part":%d,"qty":%d},`, random.IntN(100_000), 1+random.IntN(9))
+		}
+		values[index] = append(value[:len(value)-1], "]}"...)
+	}
+	return values
+}
+
+func closeAll(clients []*kgo.Client) {
+	var closing sync.WaitGroup
+	for _, client := range clients {
+		closing.Go(client.Close)
+	}
+	closing.Wait()
+}

@@ -1,0 +1,66 @@
+"""`librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`: one producer with librdkafka's defaults.
+
+It sends keyed random bytes as fast as it goes, and prints what `rounds.run_program` expects.
+"""
+
+import json
+import math
+import sys
+from itertools import cycle, islice
+from random import Random
+
+from confluent_kafka import KafkaError, Message, Producer
+
+# As in franz/producers.go.
+_KEY_COUNT = 50_000
+_VALUE_COUNT = 4096
+_MEDIAN_VALUE_BYTES = 300
+_MAX_VALUE_BYTES = 4000
+_SIZE_DEVIATION = 0.6
+
+_FIRST_RECORDS = 100
+_PATIENCE_S = 60
+
+
+def _value(random: Random) -> bytes:
+    size = random.lognormvariate(math.log(_MEDIAN_VALUE_BYTES), _SIZE_DEVIATION)
+    return random.randbytes(min(_MAX_VALUE_BYTES, round(size)))
+
+
+def _refused(error: KafkaError | None, _message: Message) -> None:
+    if error is not None:
+        sys.exit(f"a record was refused: {error}")
+
+
+def _send(
+    producer: Producer, topic: str, keys: list[bytes], values: list[bytes], count: int
+) -> None:
+    """Returns when all are acknowledged."""
+    for key, value in islice(zip(cycle(keys), cycle(values)), count):
+        while True:
+            try:
+                producer.produce(topic, value, key)
+                break
+            except BufferError:
+                producer.poll(0.001)
+    if producer.flush(_PATIENCE_S):
+        sys.exit(f"waited {_PATIENCE_S} s for the last acknowledgements")
+
+
+def main(bootstrap: str, topic: str, count: int) -> None:
+    """Send a few records to connect, and then `count` that are measured."""
+    random = Random(0)
+    keys = [b"account-%d" % random.randrange(_KEY_COUNT) for _ in range(_KEY_COUNT)]
+    values = [_value(random) for _ in range(_VALUE_COUNT)]
+    # A call into Python for each acknowledgement would slow the producer.
+    reports = {"on_delivery": _refused, "delivery.report.only.error": True}
+    producer = Producer({"bootstrap.servers": bootstrap, **reports})
+    _send(producer, topic, keys, values, _FIRST_RECORDS)
+    print("begin", flush=True)
+    _send(producer, topic, keys, values, count)
+    print("end", flush=True)
+    print(json.dumps({"acknowledged": _FIRST_RECORDS + count, "measured": count}), flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1], sys.argv[2], int(sys.argv[3]))

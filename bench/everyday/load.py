@@ -1,0 +1,135 @@
+"""An everyday load as a scenario: its topics, its figures, and the count of its records."""
+
+from collections.abc import Iterable, Sequence
+from itertools import count
+from typing import ClassVar
+
+from harness.cluster import RunningCluster
+
+from bench import report
+from bench.cluster.scenario import ClusterScenario, delete_topics
+from bench.comparison import Results
+from bench.everyday.clients import Client
+from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count
+from bench.scenario import Figure, Figures
+
+# With more of its CPU in the compiler, a JVM also runs much code that is not optimized yet.
+_COLD_COMPILING_SHARE = 0.1
+
+
+class Load(ClusterScenario):
+    """Real clients on one node or three; every partition has a replica on each node.
+
+    Where a group reads along, all rounds use the same topics, as services do. A load without
+    readers writes hundreds of megabytes, so each of its rounds has a topic that is then deleted.
+    """
+
+    warm_up_rounds: ClassVar[int] = 1
+
+    def __init__(
+        self,
+        name: str,
+        client: Client,
+        cpu_ratio_at_most: float | None = None,
+        *,
+        cpu_ratio_below: float | None = None,
+        topic_count: int = 1,
+        partition_count: int = 12,
+        node_count: int = 1,
+        warm_up_at_most_s: float = 10,
+    ) -> None:
+        """The ratios are the goal for the brokers' CPU per record, ours over Apache Kafka's."""
+        self.name = name
+        self.client = client
+        self.node_count = node_count
+        self.warm_up_at_most_s = warm_up_at_most_s
+        self.new_memory_bytes = client.written_bytes * node_count * 3 // 2
+        self._topic_count = topic_count
+        self._partition_count = partition_count
+        self._numbers = count()
+        self._lasting_topics: dict[RunningCluster, list[str]] = {}
+        cpu = Figure(
+            "cpu_us", "broker CPU", "µs/record", cpu_ratio_at_most, ratio_below=cpu_ratio_below
+        )
+        if client.reads_along:
+            self.figures = (
+                cpu,
+                Figure("p50_ms", "producer → consumer, p50", "ms", 1.0),
+                Figure("p99_ms", "producer → consumer, p99", "ms", 1.0),
+            )
+        else:
+            rate = Figure("records_per_s", "throughput", "records/s", more_is_better=True)
+            self.figures = (cpu, rate)
+
+    def prepare(self, cluster: RunningCluster) -> None:
+        if self.client.reads_along:
+            self._lasting_topics[cluster] = self._create_topics(cluster)
+
+    def run(self, cluster: RunningCluster) -> Figures:
+        """Raises LoadFailed if a client fails, or a record is lost or repeated."""
+        topics = self._lasting_topics.get(cluster) or self._create_topics(cluster)
+        before = end_offsets(cluster, topics)
+        try:
+            outcome = self.client.run(cluster, before)
+            outcome.verify(record_count(end_offsets(cluster, topics)) - record_count(before))
+        except LoadFailed as error:
+            node = cluster.nodes[0]
+            where = f"{self.name} on {node.software.value} ({node.directory.parent.name})"
+            raise LoadFailed(f"{where}: {error}") from None
+        if cluster not in self._lasting_topics:
+            delete_topics(cluster, *topics)
+        return figures_of(outcome)
+
+    def finish(self, cluster: RunningCluster) -> None:
+        if topics := self._lasting_topics.pop(cluster, None):
+            delete_topics(cluster, *topics)
+
+    def _create_topics(self, cluster: RunningCluster) -> list[str]:
+        topics = [f"{self.name}-{next(self._numbers)}" for _ in range(self._topic_count)]
+        for topic in topics:
+            cluster.create_topic(topic, self._partition_count, replicas=self.node_count)
+        return topics
+
+
+def figures_of(outcome: Outcome) -> Figures:
+    """What a JVM still spends on compiling is not counted: one that runs for days spends none."""
+    spent = outcome.spent
+    return {
+        "cpu_us": (spent.total_s - spent.compiling_s) / outcome.measured * 1e6,
+        "compiling_share": spent.compiling_s / spent.total_s,
+        "records_per_s": outcome.measured / spent.elapsed_s,
+        "p50_ms": outcome.p50_ms,
+        "p99_ms": outcome.p99_ms,
+    }
+
+
+def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
+    """The loads whose clients are there or can be installed, and sentences about the others."""
+    one_of_each = {type(load.client): load.client for load in loads}
+    lacks = {kind: client.install() for kind, client in one_of_each.items()}
+    sentences = [
+        f"Left out: {_names(load for load in loads if type(load.client) is kind)}, because {lack}."
+        for kind, lack in lacks.items()
+        if lack is not None
+    ]
+    return [load for load in loads if lacks[type(load.client)] is None], sentences
+
+
+def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
+    """A sentence if a JVM was not warm in the rounds that count; else none."""
+    cold = [
+        f"{load.name} ({share:.0%})"
+        for load in loads
+        for rounds in results[load.name].values()
+        if (share := report.median(rounds, "compiling_share")) > _COLD_COMPILING_SHARE
+    ]
+    if not cold:
+        return []
+    return [
+        f"Apache Kafka still spent much of its CPU on compiling in {', '.join(cold)}. That is not "
+        "charged to it, but it would do better when warm: raise --warm-up, or quieten the machine."
+    ]
+
+
+def _names(loads: Iterable[Load]) -> str:
+    return ", ".join(load.name for load in loads)

@@ -1,0 +1,100 @@
+"""The benchmark's everyday loads: which are chosen, who runs them, and how records are counted."""
+
+from pathlib import Path
+
+import pytest
+from harness.broker import PROJECT, Software
+
+from bench.__main__ import contestants, selected
+from bench.accounting import Spent
+from bench.cluster.comparison import ClusterComparison
+from bench.comparison import BASELINE
+from bench.everyday import all_loads
+from bench.everyday.clients import FranzGo, Librdkafka
+from bench.everyday.load import Load, cold_notices, figures_of, runnable
+from bench.everyday.rounds import LoadFailed, Outcome, running
+from bench.page import Section, comparison_page
+from minikafka.experiments.report.page import Notice
+from minikafka.experiments.table import Table
+
+
+def names(scenarios):
+    return [each.name for each in scenarios]
+
+
+def test_loads_are_chosen_by_prefix_or_all_together():
+    loads, others = selected(["orders", "start"])
+    assert names(loads) == ["orders-plain", "orders-lz4", "orders-rf3"]
+    assert names(others) == ["start"]
+    loads, others = selected(["everyday"])
+    assert (names(loads), others) == (names(all_loads()), [])
+
+
+def test_a_baseline_replaces_the_reference_unless_one_is_named():
+    assert list(contestants("minikafka", None, PROJECT)) == ["minikafka", BASELINE]
+    three = contestants("minikafka", "minikafka", PROJECT)
+    assert list(three) == ["minikafka", "minikafka again", BASELINE]
+
+
+def test_without_go_its_loads_are_named_and_the_others_remain(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    go = FranzGo(1, 0, records=1)
+    loads, left_out = runnable([Load("a", go), Load("b", Librdkafka(1)), Load("c", go)])
+    assert names(loads) == ["b"]
+    assert left_out == ["Left out: a, c, because franz-go needs Go, which is not installed."]
+
+
+@pytest.mark.parametrize(
+    ("stored", "unread", "surplus"), [(9, 0, 0), (11, 0, 0), (10, 1, 0), (10, 0, 1), (10, 1, 1)]
+)
+def test_records_that_do_not_add_up_end_the_run(stored, unread, surplus):
+    with pytest.raises(LoadFailed, match=f"10 records were acknowledged and {stored} stored"):
+        Outcome(Spent(), 10, 8, unread, surplus).verify(stored)
+
+
+def test_a_client_that_fails_is_quoted():
+    with (
+        running(["sh", "-c", "echo no broker >&2; exit 3"]) as program,
+        pytest.raises(LoadFailed, match="exit code 3: no broker"),
+    ):
+        program.line_with("begin")
+
+
+def test_cpu_is_per_measured_record_and_without_compiling():
+    spent = Spent(total_s=3.0, compiling_s=1.0, elapsed_s=4.0)
+    figures = figures_of(Outcome(spent, acknowledged=1_200_000, measured=1_000_000))
+    assert (figures["cpu_us"], figures["records_per_s"]) == (2.0, 250_000)
+
+
+def test_a_jvm_that_still_compiles_is_pointed_out():
+    loads = [Load(name, Librdkafka(1)) for name in ("cold", "warm")]
+    shares = {"cold": 0.3, "warm": 0.02}
+    results = {name: {"jvm": [{"compiling_share": share}]} for name, share in shares.items()}
+    (notice,) = cold_notices(loads, results)
+    assert "compiling in cold (30%)." in notice
+    assert cold_notices(loads[1:], results) == []
+
+
+class Located(Load):
+    """It also notes the directory from which each broker imports minikafka."""
+
+    def finish(self, cluster):
+        self.places.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())
+
+
+def test_a_load_runs_on_this_checkout_and_on_the_baseline_and_reaches_the_page(tmp_path):
+    checkout = tmp_path / "older"
+    checkout.mkdir()
+    (checkout / "minikafka").symlink_to(PROJECT / "minikafka")
+    load = Located("bulk", Librdkafka(records=2_000), 1.0)
+    load.places = []
+    competing = {"minikafka": Software.MINIKAFKA, BASELINE: Software.MINIKAFKA}
+    comparison = ClusterComparison(competing, 1, tmp_path, checkout)
+    comparison.run([load])
+    assert load.places == [PROJECT.resolve(), checkout.resolve()]
+
+    sections = [Section("Loads", "", [load])]
+    page = comparison_page(sections, comparison.results, list(competing), "", None, ["No Go."])
+    assert Notice("No Go.") in page.blocks
+    (table,) = (block for block in page.blocks if isinstance(block, Table))
+    assert [row["figure"] for row in table.rows] == ["broker CPU", "throughput"]

@@ -1,0 +1,33 @@
+"""The benchmark's programs for franz-go and Kafka's perf test account for every record."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from harness.broker import target
+
+from bench.cluster.comparison import ClusterComparison
+from bench.everyday.clients import GO_SOURCES, FranzGo, PerfTest
+from bench.everyday.load import Load
+
+
+@pytest.mark.parametrize(
+    "load",
+    [
+        Load("groups", FranzGo(4, 4, records_per_s=500, seconds=0.3), topic_count=2),
+        Load("perf-test", PerfTest(records=20_000, record_bytes=1024)),
+    ],
+    ids=lambda load: load.name,
+)
+def test_a_small_load_gives_all_its_figures(load: Load, tmp_path: Path) -> None:
+    """The round that counts is not the first on its broker, and must not see the one before."""
+    assert load.client.install() is None
+    load.warm_up_at_most_s = 0
+    comparison = ClusterComparison({"broker": target()}, 1, tmp_path)
+    comparison.run([load])
+    (figures,) = comparison.results[load.name]["broker"]
+    assert all(figures[figure.key] > 0 for figure in load.figures)
+
+
+def test_the_go_program_notices_lost_and_repeated_records() -> None:
+    subprocess.run(["go", "test", "."], cwd=GO_SOURCES, check=True)
