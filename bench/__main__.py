@@ -17,7 +17,7 @@ from harness.broker import Software
 
 from bench import everyday, report
 from bench.cluster.comparison import ClusterComparison
-from bench.comparison import BASELINE, BrokerComparison, Results
+from bench.comparison import BASELINE, FIRST_WARM_UP_FACTOR, BrokerComparison, Results
 from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.rounds import LoadFailed
 from bench.machine_awake import machine_awake
@@ -149,8 +149,10 @@ def announce(
         seconds += len(loads) * (options.rounds + Load.warm_up_rounds) * LOAD_ROUND_S
         if software is Software.APACHE:
             seconds += sum(load.warm_up_at_most_s for load in loads)
+            firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
+            seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
     lines = [
-        f"Benchmark of {' and '.join(competing)}, about {duration_text(seconds)}: "
+        f"Benchmark of {', '.join(competing)}; about {duration_text(seconds)}: "
         f"{len(loads) + scenario_count} scenarios, {options.rounds} rounds each."
     ]
     if experiments:

@@ -24,6 +24,8 @@ FLOOR = "floor"
 """Beside the contestants in `Results`, for the scenarios that have one."""
 WARM_COMPILING_SHARE = 0.05
 """A JVM is warm when its compiler takes no more than this of its CPU, in two rounds in a row."""
+FIRST_WARM_UP_FACTOR = 3
+"""The first scenario on a JVM may warm up so many times longer: nothing is compiled yet."""
 SETTINGS = {
     "num.partitions": "1",
     "auto.create.topics.enable": "false",
@@ -106,7 +108,7 @@ class Comparison(ABC, Generic[Brokers]):
             for scenario in scenarios:
                 for name, brokers in running.items():
                     scenario.prepare(brokers)
-                    self._warm_up(scenario, name, brokers)
+                    self._warm_up(scenario, name, brokers, is_first=scenario is scenarios[0])
                 for number in range(self.rounds):
                     for name in turns(self.contestants, number):
                         if name == FLOOR:
@@ -116,11 +118,14 @@ class Comparison(ABC, Generic[Brokers]):
                 for brokers in running.values():
                     scenario.finish(brokers)
 
-    def _warm_up(self, scenario: Work[Brokers], name: str, brokers: Brokers) -> None:
+    def _warm_up(
+        self, scenario: Work[Brokers], name: str, brokers: Brokers, *, is_first: bool
+    ) -> None:
         """Rounds that are not reported; a JVM gets them until it has compiled what they run."""
         if not scenario.warm_up_rounds:
             return
-        until = time.perf_counter() + scenario.warm_up_at_most_s
+        factor = FIRST_WARM_UP_FACTOR if is_first else 1
+        until = time.perf_counter() + factor * scenario.warm_up_at_most_s
         shares = [self._unreported_round(scenario, brokers) for _ in range(scenario.warm_up_rounds)]
         if self.contestants[name] is Software.APACHE:
             while not is_warm(shares) and time.perf_counter() < until:

@@ -8,27 +8,25 @@ GROUP = "everyday"
 
 
 def all_loads() -> list[Load]:
-    """A new object of each, in the order of the table.
-
-    A JVM is given longest to warm up where it meets code for the first time.
-    """
+    """A new object of each, in the order of the table."""
     return [
-        Load("orders-plain", FranzGo(4, 3, records_per_s=10_000), 0.5, warm_up_at_most_s=60),
-        Load("orders-lz4", FranzGo(4, 3, records_per_s=10_000, lz4=True), 0.5),
+        Load("orders-plain", FranzGo(4, 3, records_per_s=10_000), 0.5),
+        Load(
+            "orders-lz4", FranzGo(4, 3, records_per_s=10_000, lz4=True), 0.5, warm_up_at_most_s=10
+        ),
         Load(
             "services",
             FranzGo(120, 80, records_per_s=2_000, time_first_records=True),
             0.5,
             topic_count=40,
             partition_count=6,
-            warm_up_at_most_s=25,
         ),
         Load(
             "orders-rf3",
             FranzGo(4, 3, records_per_s=5_000),
             0.5,
             node_count=3,
-            warm_up_at_most_s=110,
+            warm_up_at_most_s=40,
         ),
         Load("bulk-franz-go", FranzGo(1, 0, records=1_200_000), 1.5),
         Load("bulk-lz4", FranzGo(1, 0, records=1_200_000, lz4=True), 0.47),

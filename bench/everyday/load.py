@@ -36,7 +36,7 @@ class Load(ClusterScenario):
         topic_count: int = 1,
         partition_count: int = 12,
         node_count: int = 1,
-        warm_up_at_most_s: float = 10,
+        warm_up_at_most_s: float = 20,
     ) -> None:
         """The ratios are the goal for the brokers' CPU per record, ours over Apache Kafka's."""
         self.name = name
