@@ -11,7 +11,9 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
+from operator import truediv
 from pathlib import Path
+from random import Random
 from typing import NamedTuple
 from uuid import uuid4
 
@@ -21,107 +23,105 @@ from harness.broker import RunningBroker, Software
 
 from bench.machine_awake import machine_awake
 from bench.sdk import consume, latency, produce
-from bench.sdk.workload import Cost, Workload
+from bench.sdk.workload import PARTITION_COUNT, Workload, make_orders, order_json
 from minikafka_client import Admin, NewTopic
 
-RECORD_COUNTS = {100: 200_000, 1024: 40_000}
+RECORD_COUNT = 200_000
 SENDS_PER_ROUND = 1_000
 RESULTS = Path(__file__).parents[1] / "results"
 CONFLUENT = "confluent-kafka"
-PARTS = ("produce", "consume", "latency")
 
 
 class Way(NamedTuple):
-    """A way to produce or consume; slow ones get only a `share` of the records."""
+    """A way to produce or consume; a slow producer gets only a `share` of the records."""
 
-    measure: Callable[[Workload], Awaitable[Cost]]
+    measure: Callable[[Workload], Awaitable[float]]
     share: float = 1
     goal: float | None = None
-    """The most that it should cost, as a multiple of `baseline`."""
-    baseline: str = CONFLUENT
+    """The most that it should cost, as a multiple of confluent-kafka."""
 
 
-WAYS: Mapping[str, Mapping[str, Way]] = {
-    "produce": {
-        "SDK `send`": Way(produce.send, goal=1.0),
-        "SDK `send_many`": Way(produce.send_many, goal=0.6),
-        "SDK `send`, keys": Way(partial(produce.send, keyed=True), 0.25),
-        "SDK `send_many`, keys": Way(partial(produce.send_many, keyed=True), 0.25),
-        "aiokafka": Way(produce.aiokafka, 0.2),
-        "kafka-python": Way(produce.kafka_python, 0.05),
-        CONFLUENT: Way(produce.confluent),
-    },
-    "consume": {
-        "SDK `async for`": Way(consume.async_for, goal=1 / 3, baseline="aiokafka"),
-        "SDK `batches()`": Way(consume.batches, goal=1.0),
-        "aiokafka": Way(consume.aiokafka, 0.25),
-        "kafka-python": Way(consume.kafka_python, 0.1),
-        CONFLUENT: Way(consume.confluent),
-    },
+PRODUCERS = {
+    "SDK `send`": Way(produce.send, goal=1.3),
+    CONFLUENT: Way(produce.confluent),
+    f"{CONFLUENT}, its defaults": Way(partial(produce.confluent, defaults=True)),
+    "SDK `send_many`": Way(produce.send_many),
+    "aiokafka": Way(produce.aiokafka, 0.1),
+}
+PRODUCERS_OF_UNIQUE_KEYS = {"SDK `send`": Way(produce.send), CONFLUENT: Way(produce.confluent)}
+CONSUMERS = {
+    "SDK `async for`": Way(consume.async_for, goal=1.0),
+    CONFLUENT: Way(consume.confluent),
+    f"{CONFLUENT}, its defaults": Way(partial(consume.confluent, defaults=True)),
+    "SDK `batches()`": Way(consume.batches),
+    "SDK `batches()`, only `values()`": Way(partial(consume.batches, values_only=True)),
+    "aiokafka": Way(consume.aiokafka),
 }
 
 
 class Row(NamedTuple):
-    """A line of the table. Times are in µs."""
+    """A line of the table. Times are in µs; `ratios` are to `baseline`, one for each round."""
 
     what: str
-    value_bytes: int
     client: str
-    us: float
-    kernel_us: float | None
-    ratio: float
+    rounds_us: list[float]
+    ratios: list[float]
     baseline: str
     goal: float | None
-    rounds: list[float]
 
     @property
     def met(self) -> bool:
-        return self.goal is None or self.ratio <= self.goal
+        return self.goal is None or statistics.median(self.ratios) <= self.goal
 
     def text(self) -> str:
-        kernel = "" if self.kernel_us is None else f"{self.kernel_us:.2f}"
+        ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
+        if min(self.ratios) < max(self.ratios):
+            ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
         goal = "" if self.goal is None else f"≤ {self.goal:.2f} {'ok' if self.met else 'MISSED'}"
-        return (
-            f"| {self.what} | {self.value_bytes} B | {self.client} | {self.us:.2f} | {kernel} "
-            f"| {self.ratio:.2f} × {self.baseline} | {goal} |"
-        )
+        us = statistics.median(self.rounds_us)
+        return f"| {self.what} | {self.client} | {us:.2f} | {ratio} | {goal} |"
 
 
 @asynccontextmanager
-async def temporary_topic(bootstrap: str) -> AsyncIterator[str]:
+async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator[str]:
     name = f"bench-sdk-{uuid4().hex[:8]}"
     async with Admin(bootstrap) as admin:
-        await admin.create_topic(NewTopic(name, 1, configs={"file.delete.delay.ms": "0"}))
+        configs = {"file.delete.delay.ms": "0"}
+        await admin.create_topic(NewTopic(name, partition_count, configs=configs))
         try:
             yield name
         finally:
             await admin.delete_topic(name)
 
 
-async def cpu_rows(part: str, load: Workload, rounds: int) -> AsyncIterator[Row]:
+async def cpu_rows(
+    what: str, ways: Mapping[str, Way], bootstrap: str, rounds: int, *, unique_keys: bool = False
+) -> list[Row]:
     """CPU time per record for each way; the order of turns moves with every round."""
-    await produce.send_many(load)  # warms the broker up, and is what the consumers read
-    ways = WAYS[part]
     names = list(ways)
-    costs: dict[str, list[Cost]] = {name: [] for name in names}
+    costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
-        first = number % len(names)
-        for name in names[first:] + names[:first]:
-            count = int(load.record_count * ways[name].share)
-            costs[name].append(await ways[name].measure(load._replace(record_count=count)))
-    medians = {name: sorted(each)[rounds // 2] for name, each in costs.items()}
-    what = f"{part}, {load.setting}"
-    for name, way in ways.items():
-        ratio = medians[name].total / medians[way.baseline].total
-        totals = [each.total for each in costs[name]]
-        yield Row(
-            what, load.value_bytes, name, *medians[name], ratio, way.baseline, way.goal, totals
-        )
+        orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
+        async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
+            # This warms the broker up, and is what the consumers read.
+            await produce.confluent(Workload(bootstrap, topic, orders))
+            first = number % len(names)
+            for name in names[first:] + names[:first]:
+                load = Workload(bootstrap, topic, orders[: int(RECORD_COUNT * ways[name].share)])
+                costs[name].append(await ways[name].measure(load))
+    return [
+        Row(what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, ways[name].goal)
+        for name, us in costs.items()
+    ]
 
 
-async def latency_rows(load: Workload, rounds: int) -> AsyncIterator[Row]:
+async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
     """Percentiles over the sends of all rounds."""
-    async with latency.contestants(load.bootstrap, load.topic, load.value) as sends:
+    rows: list[Row] = []
+    async with (
+        temporary_topic(bootstrap, 1) as topic,
+        latency.contestants(bootstrap, topic, order_json(Random(0), 300)) as sends,
+    ):
         for loop, measure in (("idle", latency.one_at_a_time), ("busy", latency.on_a_busy_loop)):
             waits = await measure(sends, rounds * SENDS_PER_ROUND)
             percentiles = {name: statistics.quantiles(each, n=100) for name, each in waits.items()}
@@ -129,29 +129,28 @@ async def latency_rows(load: Workload, rounds: int) -> AsyncIterator[Row]:
                 what, theirs = f"latency p{rank}, {loop} loop", percentiles["aiokafka"][rank - 1]
                 for name, each in percentiles.items():
                     us, goal = each[rank - 1], 1.0 if name == latency.SDK else None
-                    yield Row(
-                        what, load.value_bytes, name, us, None, us / theirs, "aiokafka", goal, []
-                    )
+                    rows.append(Row(what, name, [us], [us / theirs], "aiokafka", goal))
+    return rows
+
+
+PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
+    "produce": partial(cpu_rows, "produce", PRODUCERS),
+    "unique-keys": partial(
+        cpu_rows, "produce, no key twice", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
+    ),
+    "consume": partial(cpu_rows, "consume", CONSUMERS),
+    "latency": latency_rows,
+}
 
 
 async def compare(bootstrap: str, arguments: argparse.Namespace) -> list[Row]:
     """Run everything and print it as it comes."""
-    print("| what | record | client | µs | in the kernel | ratio | goal |\n" + "|---" * 7 + "|")
+    print("| what | client | µs | ratio (lowest and highest round) | goal |\n" + "|---" * 5 + "|")
     rows: list[Row] = []
-    settings = [(None, 0.0), (None, 0.3), (arguments.batch_bytes, 0.0)]
-    cases = [
-        (part, setting, size)
-        for part in arguments.only or PARTS
-        for setting in (settings[:1] if part == "latency" else settings)
-        for size in RECORD_COUNTS
-    ]
-    for part, setting, size in cases:
-        async with temporary_topic(bootstrap) as topic:
-            load = Workload(bootstrap, topic, size, RECORD_COUNTS[size], *setting)
-            measure = latency_rows if part == "latency" else partial(cpu_rows, part)
-            async for row in measure(load, arguments.rounds):
-                rows.append(row)
-                print(row.text(), flush=True)
+    for part in arguments.only or PARTS:
+        for row in await PARTS[part](bootstrap, arguments.rounds):
+            rows.append(row)
+            print(row.text(), flush=True)
     return rows
 
 
@@ -166,9 +165,8 @@ def save(rows: list[Row], broker: str) -> Path:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.sdk")
     parser.add_argument("bootstrap", nargs="?", help="HOST:PORT, else a broker is started")
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", choices=PARTS, action="append")
-    parser.add_argument("--batch-bytes", type=int, default=16_384, help="for equal settings")
     arguments = parser.parse_args()
     bootstrap = name = arguments.bootstrap
     with ExitStack() as stack:

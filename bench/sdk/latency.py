@@ -17,6 +17,8 @@ from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # it has 
 from minikafka_client import Producer
 
 SDK = "SDK `await send`"
+_KEY = b"customer-12345"
+_HEADERS = [("sent", b"1700000000000000")]
 _WARM_UP = 500
 _RECORDS_PER_S = 1_000
 _RECORDS_PER_TURN = 100
@@ -37,8 +39,8 @@ async def contestants(bootstrap: str, topic: str, value: bytes) -> AsyncIterator
         Producer(bootstrap) as ours,
     ):
         sends: Sends = {
-            SDK: partial(ours.send, topic, value),
-            "aiokafka": partial(theirs.send_and_wait, topic, value),
+            SDK: partial(ours.send, topic, value, key=_KEY, headers=_HEADERS),
+            "aiokafka": partial(theirs.send_and_wait, topic, value, key=_KEY, headers=_HEADERS),
         }
         await one_at_a_time(sends, _WARM_UP)
         yield sends

@@ -3,44 +3,57 @@
 from __future__ import annotations
 
 import gc
-import resource
-from itertools import cycle, islice
+import time
+from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
+PARTITION_COUNT = 12
+CUSTOMER_COUNT = 50_000
+_DISTINCT_VALUES = 4096
+_RECORDS_PER_TURN = 500
+
+Order = tuple[bytes, bytes, bytes]
+"""(key, value, the value of the header "sent")."""
+
 
 class Workload(NamedTuple):
-    """`batch_bytes` is None for the client's own defaults."""
+    """The records that a producer sends, or as many as a consumer reads."""
 
     bootstrap: str
     topic: str
-    value_bytes: int
-    record_count: int
-    batch_bytes: int | None
-    spread: float = 0
-    """By what fraction the sizes of values vary."""
+    orders: list[Order]
 
-    @property
-    def value(self) -> bytes:
-        return b"x" * self.value_bytes
-
-    def values(self, count: int) -> list[bytes]:
-        """500 distinct objects, repeated."""
-        random = Random(0)
-        sizes = [self.value_bytes * (1 + self.spread * random.uniform(-1, 1)) for _ in range(500)]
-        return list(islice(cycle(b"x" * round(size) for size in sizes), count))
-
-    @property
-    def setting(self) -> str:
-        text = f"batches of {self.batch_bytes} B" if self.batch_bytes else "defaults"
-        return f"{text}, sizes ±{self.spread:.0%}" if self.spread else text
+    def turns(self) -> Iterator[list[Order]]:
+        """The records in portions, between which a producer lets its client work."""
+        for start in range(0, len(self.orders), _RECORDS_PER_TURN):
+            yield self.orders[start : start + _RECORDS_PER_TURN]
 
 
-class Cost(NamedTuple):
-    """µs of CPU per record, which is also seconds per million records."""
+def order_json(random: Random, size_bytes: float) -> bytes:
+    """A JSON document of at least this size."""
+    text = b'{"order":%d,"items":[' % random.getrandbits(63)
+    while len(text) < size_bytes:
+        text += b'{"sku":"A%d","n":%d},' % (random.randrange(100_000), random.randrange(9))
+    return text + b"{}]}"
 
-    total: float
-    kernel: float
+
+def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
+    """Sizes are log-normal around 300 bytes. Each key is an object of its own, as in a service."""
+    random = Random(seed)
+    sizes = [min(4000, random.lognormvariate(5.7, 0.6)) for _ in range(_DISTINCT_VALUES)]
+    values = [order_json(random, size) for size in sizes]
+    now_us = time.time_ns() // 1000
+    first = seed * count
+    customers = (
+        range(first, first + count)
+        if unique_keys
+        else random.choices(range(CUSTOMER_COUNT), k=count)
+    )
+    return [
+        (b"customer-%d" % customer, random.choice(values), b"%d" % (now_us + number))
+        for number, customer in enumerate(customers)
+    ]
 
 
 class CpuTimer:
@@ -48,9 +61,8 @@ class CpuTimer:
 
     def __init__(self) -> None:
         gc.collect()  # the previous client's garbage is not this one's cost
-        self._before = resource.getrusage(resource.RUSAGE_SELF)
+        self._before_s = time.process_time()
 
-    def per_record(self, count: int) -> Cost:
-        now = resource.getrusage(resource.RUSAGE_SELF)
-        user, kernel = now.ru_utime - self._before.ru_utime, now.ru_stime - self._before.ru_stime
-        return Cost((user + kernel) / count * 1e6, kernel / count * 1e6)
+    def us_per_record(self, count: int) -> float:
+        """This is also seconds per million records."""
+        return (time.process_time() - self._before_s) / count * 1e6
