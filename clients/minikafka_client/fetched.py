@@ -15,7 +15,6 @@ from minikafka.records.batch import HEADER_BYTES, BatchHeader
 from minikafka.records.compression import decompress
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, Headers, decode_records_as
-from minikafka.records.varint import MalformedRecordError
 from minikafka_client.errors import ClientError, ConfigError, CorruptData
 from minikafka_client.serialization.records import K, V
 from minikafka_client.value_decoder import decode_values
@@ -127,14 +126,14 @@ class FetchedBatch(Generic[K, V]):
     def values(self) -> list[V | None]:
         """The values, without decoding the other fields. Raises as `records`."""
         header = self._header
-        if self._records is not None or not self._is_whole():
-            return [record.value for record in self.records()]
-        try:
-            body = decompress(header.codec, self._data[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
-            values: list[Any] = decode_values(body, header.record_count)
-        except (MalformedRecordError, IndexError, CorruptRecordError, MissingExtraError) as error:
-            raise self._unreadable(error) from error
-        return values
+        values: list[Any] | None = None
+        if self._records is None and self._is_whole():
+            try:
+                body = decompress(header.codec, self._data[HEADER_BYTES:], DECOMPRESSED_LIMIT_BYTES)
+            except (CorruptRecordError, MissingExtraError) as error:
+                raise self._unreadable(error) from error
+            values = decode_values(body, header.record_count)
+        return [record.value for record in self.records()] if values is None else values
 
     def records(self) -> Iterator[ConsumerRecord[K, V]]:
         """The records. Raises CorruptData, or ConfigError if their codec is not installed."""

@@ -1,8 +1,7 @@
 """Single records: what is inside of a batch body.
 
 A broker that serves data never comes here; the coordinators, the metadata log and consumers do.
-Measured (CPython 3.11, 2-vCPU Xeon, best of 7): 0.7 to 0.95 million records of 100 bytes per
-second, 0.4 with a header.
+Measured: bench/sdk/consume.py.
 """
 
 from typing import Any, NamedTuple, TypeVar
@@ -18,7 +17,13 @@ from minikafka.records.batch import (
 )
 from minikafka.records.compression import Codec, decompress
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.varint import MalformedRecordError, int64, read_varint, read_varlong
+from minikafka.records.varint import (
+    NULL_LENGTH,
+    MalformedRecordError,
+    int64,
+    read_varint,
+    read_varlong,
+)
 
 R = TypeVar("R", bound=tuple[Any, ...])
 
@@ -28,11 +33,13 @@ Headers = tuple[tuple[str, bytes | None], ...]
 DECOMPRESSED_LIMIT_BYTES = 1 << 30
 _NO_HEADERS: Headers = ()
 
-# What the first and the second byte of a varint add to a length: in CPython a lookup is faster
-# than shifts. The sum is negative if the varint is negative or longer.
-_INVALID = -(1 << 20)
-LENGTH_LOW = tuple(_INVALID if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256))
-LENGTH_HIGH = tuple(_INVALID if byte >= 0x80 else byte << 6 for byte in range(256))
+# In CPython a lookup is faster than shifts. `ONE_BYTE[a]` is the varint of the one byte a, and
+# `FIRST_BYTE[a] + SECOND_BYTE[b]` that of the two bytes a, b. Negative means: another form.
+_OTHER = -(1 << 20)
+ONE_BYTE = tuple(_OTHER if byte & 0x81 else byte >> 1 for byte in range(256))
+FIRST_BYTE = (_OTHER,) * 128 + ONE_BYTE[:128]
+SECOND_BYTE = tuple(_OTHER if byte & 0x80 else byte << 6 for byte in range(256))
+_NULL = NULL_LENGTH[0]
 
 
 class Record(NamedTuple):
@@ -75,7 +82,7 @@ def decode_records_as(
         raise CorruptRecordError(f"malformed record: {error}") from error
 
 
-def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: twice as fast as one call per varint
+def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much as a field
     kind: type[R], prefix: tuple[object, ...], data: bytes, header: BatchHeader
 ) -> list[R]:
     """The records of a decompressed body. Raises MalformedRecordError, IndexError.
@@ -83,81 +90,78 @@ def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: twice as fast as one
     Varints of one byte, and of two where those are common, are read in place.
     """
     records: list[R] = []
-    new, low, high = tuple.__new__, LENGTH_LOW, LENGTH_HIGH
+    new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
     if header.record_count < 0:
         raise MalformedRecordError("negative number of records")
     at = 0
+    key: bytes | None
+    value: bytes | None
+    name: bytes | None
+    content: bytes | None
     for _ in range(header.record_count):
-        byte = data[at]
-        if byte >= 0x80 and (length := low[byte] + high[data[at + 1]]) >= 0:
+        if (length := low[data[at]] + high[data[at + 1]]) >= 0:
             at += 2
         else:
             length, at = read_varint(data, at)
         stop = at + length
-        byte = data[at + 1]
-        if byte < 0x80 and (delta := low[byte]) >= 0:
-            at += 2
-            timestamp = base_timestamp + delta if delta else base_timestamp
+        if (delta := short[data[at + 1]]) >= 0:
+            timestamp, at = base_timestamp + delta, at + 2
+        elif (delta := low[data[at + 1]] + high[data[at + 2]]) >= 0:
+            timestamp, at = base_timestamp + delta, at + 3
         else:
             delta, at = read_varlong(data, at + 1)
             timestamp = int64(base_timestamp + delta)
-        byte = data[at]
-        if byte >= 0x80 and (delta := low[byte] + high[data[at + 1]]) >= 0:
-            at += 2
-        elif byte < 0x80 and (delta := low[byte]) >= 0:
+        if (delta := short[data[at]]) >= 0:
             at += 1
+        elif (delta := low[data[at]] + high[data[at + 1]]) >= 0:
+            at += 2
         else:
             delta, at = read_varint(data, at)
-        byte = data[at]
-        if byte < 0x80:
-            length = low[byte]
+        if (length := short[data[at]]) >= 0:
+            key = data[at + 1 : (at := at + (length + 1))]
+        elif data[at] == _NULL:
+            key, at = None, at + 1
+        else:
+            key, at = read_bytes(data, at)
+        if (length := low[data[at]] + high[data[at + 1]]) >= 0:
+            value = data[at + 2 : (at := at + (length + 2))]
+        else:
+            value, at = read_bytes(data, at)
+        if (count := short[data[at]]) >= 0:
             at += 1
         else:
-            length, at = read_varint(data, at)
-        key = None
-        if length >= 0:
-            key = data[at : (at := at + length)]
-        byte = data[at]
-        if byte >= 0x80 and (length := low[byte] + high[data[at + 1]]) >= 0:
-            at += 2
-        else:
-            length, at = read_varint(data, at)
-        value = None
-        if length >= 0:
-            value = data[at : (at := at + length)]
-        headers = _NO_HEADERS
-        if data[at]:
-            headers, at = _decode_headers(data, at)
-        else:
-            at += 1
+            count, at = read_varint(data, at)
+            if count < 0 or count > len(data) - at:
+                raise MalformedRecordError("impossible number of headers")
+        headers = []
+        while count:
+            count -= 1
+            if (length := short[data[at]]) >= 0:
+                name = data[at + 1 : (at := at + (length + 1))]
+            else:
+                name, at = read_bytes(data, at)
+                if name is None:
+                    raise MalformedRecordError("header without a key")
+            if (length := short[data[at]]) >= 0:
+                content = data[at + 1 : (at := at + (length + 1))]
+            else:
+                content, at = read_bytes(data, at)
+            # As in Kafka's clients, bytes that are no UTF-8 become U+FFFD.
+            headers.append((name.decode("utf-8", "replace"), content))
         if at != stop:
             raise MalformedRecordError("record whose fields do not fill its length")
         if append_time is not None:
             timestamp = append_time
-        fields = (base_offset + delta, timestamp, key, value, headers)
+        fields = (base_offset + delta, timestamp, key, value, tuple(headers))
         records.append(new(kind, prefix + fields))
     if at != len(data):
         raise MalformedRecordError("bytes left over after the last record")
     return records
 
 
-def _decode_headers(data: bytes, position: int) -> tuple[Headers, int]:
-    count, at = read_varint(data, position)
-    if count < 0 or count > len(data) - at:
-        raise MalformedRecordError("impossible number of headers")
-    headers: list[tuple[str, bytes | None]] = []
-    for _ in range(count):
-        length, at = read_varint(data, at)
-        if length < 0:
-            raise MalformedRecordError("header without a key")
-        # As in Kafka's clients, bytes that are no UTF-8 become U+FFFD.
-        key = data[at : at + length].decode("utf-8", "replace")
-        length, at = read_varint(data, at + length)
-        value = None
-        if length >= 0:
-            value = data[at : at + length]
-            at += length
-        headers.append((key, value))
-    return tuple(headers), at
+def read_bytes(data: bytes, position: int) -> tuple[bytes | None, int]:
+    """(a key or value, next position), whatever its length."""
+    length, at = read_varint(data, position)
+    return (None, at) if length < 0 else (data[at : at + length], at + length)
