@@ -1,13 +1,15 @@
 """Writes record batches.
 
-A record's varints mostly are small numbers, taken from a table; all pieces of a batch are joined
-once. Measured (CPython 3.11, 2-vCPU Xeon, best of 7): 2.6 million records of 100 bytes per second,
-with a key as well, 1.25 with a header.
+A record is encoded in two steps. Its payload (key, value and headers, with their lengths) does not
+depend on the batch, so a producer encodes it at once. What precedes it, the length and the deltas
+of timestamp and offset, is added when the batch is built. Most varints are small and come from a
+table. Measured: bench/sdk/produce.py.
 """
 
 from collections.abc import Iterable, Sequence
 
 from minikafka.records.batch import (
+    CODEC_MASK,
     CONTROL_BIT,
     HEADER_BYTES,
     HEADER_INSIDE_CRC,
@@ -23,14 +25,51 @@ from minikafka.records.batch import (
 )
 from minikafka.records.compression import Codec, compress
 from minikafka.records.crc import crc32c
-from minikafka.records.varint import NULL_LENGTH, TABLE, varint
+from minikafka.records.varint import NULL_LENGTH, TABLE, read_varint, varint
 
 Headers = Sequence[tuple[str, bytes | None]]
 RecordFields = tuple[int, bytes | None, bytes | None, Headers]
 """(timestamp in ms, key, value, headers)."""
 
-_NO_HEADERS_FIELD = varint(0)
+NO_HEADERS = varint(0)
+"""What `encode_headers` makes of none."""
 _ATTRIBUTES = b"\x00"
+_IN_TABLE = len(TABLE)
+
+
+def encode_headers(headers: Headers) -> bytes:
+    """The end of a record. Raises UnicodeEncodeError for a name with a lone surrogate."""
+    parts = [TABLE[size] if (size := len(headers)) < _IN_TABLE else varint(size)]
+    for key, value in headers:
+        name = key.encode()
+        name_length = TABLE[size] if (size := len(name)) < _IN_TABLE else varint(size)
+        if value is None:
+            parts += (name_length, name, NULL_LENGTH)
+        else:
+            value_length = TABLE[size] if (size := len(value)) < _IN_TABLE else varint(size)
+            parts += (name_length, name, value_length, value)
+    return b"".join(parts)
+
+
+def encode_payload(key: bytes | None, value: bytes | None, encoded_headers: bytes) -> bytes:
+    """A record from its key length on."""
+    if key is None:
+        key_length, key = NULL_LENGTH, b""
+    else:
+        key_length = TABLE[size] if (size := len(key)) < _IN_TABLE else varint(size)
+    if value is None:
+        value_length, value = NULL_LENGTH, b""
+    else:
+        value_length = TABLE[size] if (size := len(value)) < _IN_TABLE else varint(size)
+    return b"".join((key_length, key, value_length, value, encoded_headers))
+
+
+def key_and_value(payload: bytes) -> tuple[bytes | None, bytes | None]:
+    """What `encode_payload` was given."""
+    length, at = read_varint(payload, 0)
+    key = None if length < 0 else payload[at : at + length]
+    length, at = read_varint(payload, at + max(length, 0))
+    return key, None if length < 0 else payload[at : at + length]
 
 
 def build_batch(
@@ -52,29 +91,53 @@ def build_batch(
     With an `append_time` the batch has the timestamp type LogAppendTime and that time (ms).
     Raises MissingExtraError for a codec without its package.
     """
-    body, timestamps = _encode(records)
-    count = len(timestamps)
-    assert count, "a batch has at least one record"
+    timestamps, payloads = [], []
+    for timestamp, key, value, headers in records:
+        timestamps.append(timestamp)
+        encoded_headers = encode_headers(headers) if headers else NO_HEADERS
+        payloads.append(encode_payload(key, value, encoded_headers))
     attributes = codec
-    max_timestamp = max(timestamps)
     if append_time is not None:
         attributes |= TIMESTAMP_TYPE_BIT
-        max_timestamp = append_time
     if transactional:
         attributes |= TRANSACTIONAL_BIT
     if control:
         attributes |= CONTROL_BIT
-    if codec != Codec.NONE:
-        body = compress(codec, body, level)
-    checked = HEADER_INSIDE_CRC.pack(
+    return build_batch_of_payloads(
+        timestamps,
+        payloads,
         attributes,
-        count - 1,
-        timestamps[0],
-        max_timestamp,
-        producer_id,
-        producer_epoch,
-        base_sequence,
-        count,
+        (producer_id, producer_epoch, base_sequence),
+        base_offset=base_offset,
+        leader_epoch=leader_epoch,
+        level=level,
+        append_time=append_time,
+    )
+
+
+def build_batch_of_payloads(
+    timestamps: Sequence[int],
+    payloads: Sequence[bytes],
+    attributes: int,
+    producer: tuple[int, int, int],
+    *,
+    base_offset: int = 0,
+    leader_epoch: int = NO_LEADER_EPOCH,
+    level: int | None = None,
+    append_time: int | None = None,
+) -> bytes:
+    """As `build_batch`, of a timestamp (ms) and an `encode_payload` for each record.
+
+    `attributes` are the batch's, with the codec; `producer` is (id, epoch, base sequence).
+    """
+    count = len(payloads)
+    assert count, "a batch has at least one record"
+    body = _join_records(timestamps, payloads)
+    if codec := attributes & CODEC_MASK:
+        body = compress(codec, body, level)
+    max_timestamp = max(timestamps) if append_time is None else append_time
+    checked = HEADER_INSIDE_CRC.pack(
+        attributes, count - 1, timestamps[0], max_timestamp, *producer, count
     )
     unchecked = HEADER_OUTSIDE_CRC.pack(
         base_offset,
@@ -86,44 +149,15 @@ def build_batch(
     return b"".join((unchecked, checked, body))
 
 
-def _encode(records: Iterable[RecordFields]) -> tuple[bytes, list[int]]:
-    """(the records one after the other, their timestamps)."""
-    table, known = TABLE, len(TABLE)
-    join = b"".join
+def _join_records(timestamps: Sequence[int], payloads: Sequence[bytes]) -> bytes:
+    """The uncompressed body of a batch whose base timestamp is the first of `timestamps` (ms)."""
     parts: list[bytes] = []
-    timestamps: list[int] = []
-    base = 0
-    for index, (timestamp, key, value, headers) in enumerate(records):
-        if not index:
-            base = timestamp
-        timestamps.append(timestamp)
-        delta = timestamp - base
-        stamp = table[delta] if 0 <= delta < known else varint(delta)
-        place = table[index] if index < known else varint(index)
-        if key is None:
-            key_length, key = NULL_LENGTH, b""
-        else:
-            size = len(key)
-            key_length = table[size] if size < known else varint(size)
-        if value is None:
-            value_length, value = NULL_LENGTH, b""
-        else:
-            size = len(value)
-            value_length = table[size] if size < known else varint(size)
-        tail = _encode_headers(headers) if headers else _NO_HEADERS_FIELD
-        record = join((_ATTRIBUTES, stamp, place, key_length, key, value_length, value, tail))
-        size = len(record)
-        parts += (table[size] if size < known else varint(size), record)
-    return join(parts), timestamps
-
-
-def _encode_headers(headers: Headers) -> bytes:
-    parts = [varint(len(headers))]
-    for key, value in headers:
-        name = key.encode()
-        parts += (varint(len(name)), name)
-        if value is None:
-            parts.append(NULL_LENGTH)
-        else:
-            parts += (varint(len(value)), value)
+    previous, start = None, b""
+    for index, payload in enumerate(payloads):
+        if timestamps[index] != previous:
+            previous = timestamps[index]
+            start = _ATTRIBUTES + varint(previous - timestamps[0])
+        place = TABLE[index] if index < _IN_TABLE else varint(index)
+        size = len(start) + len(place) + len(payload)
+        parts += (TABLE[size] if size < _IN_TABLE else varint(size), start, place, payload)
     return b"".join(parts)

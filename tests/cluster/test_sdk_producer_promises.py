@@ -19,7 +19,7 @@ from minikafka_client import (
     SerializationError,
     W3CTracer,
 )
-from minikafka_client.producer.partitioner import partition_for_key
+from minikafka_client.producer.partitioner import KeyHashes
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
 from minikafka_client.serializers import serialize_json, serialize_str
 
@@ -146,7 +146,7 @@ async def test_a_topic_that_grows_and_is_recreated(
         await admin.delete_topic(topic)
         await admin.create_topic(NewTopic(topic, 1))
         await committed_values(shared_broker, topic)
-        keys = [value for value in VALUES if partition_for_key(value, 4) != 3]
+        keys = [value for value in VALUES if KeyHashes()[value] % 4 != 3]
         pinned = producer.send(topic, b"gone", partition=3)
         await producer.send_many(topic, keys, keys=keys)
         with pytest.raises(ConfigError, match="no partition 3"):
@@ -175,7 +175,7 @@ async def test_send_many_reports_its_own_records(
     records = [each for each in await committed_records(shared_broker, topic) if each.headers]
     places = [(b.partition, b.base_offset + n) for b in sent for n in range(b.record_count)]
     assert sorted(places) == [(each.partition, each.offset) for each in records]
-    expected = [(partition_for_key(k, 3), k, v) for k, v in zip(keys, values, strict=True)]
+    expected = [(KeyHashes()[k] % 3, k, v) for k, v in zip(keys, values, strict=True)]
     assert [(r.partition, r.key, r.value) for r in records] == sorted(expected, key=lambda e: e[0])
 
 

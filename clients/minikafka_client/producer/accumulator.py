@@ -10,7 +10,7 @@ import asyncio
 from typing import Final
 
 from minikafka.records.batch import HEADER_BYTES
-from minikafka.records.builder import RecordFields
+from minikafka.records.builder import key_and_value
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.errors import ConfigError
@@ -20,13 +20,13 @@ from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.partitioner import (
+    KeyHashes,
     available_partitions,
     custom_partition,
     no_such_partition,
     other_partition,
-    partition_for_key,
 )
-from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES, record_size
+from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES
 from minikafka_client.producer.sender import Sender
 
 _METADATA_MAX_IDLE_S: Final = 300
@@ -65,11 +65,10 @@ class RecordAccumulator:
         sender: Sender,
     ) -> None:
         self.topics: dict[str, TopicQueues] = {}
-        self.sticky_batches: dict[str, ProducerBatch] = {}
-        """By topic, the batch to which `Producer.send` may append plain values in this turn."""
         self.turn_ms: int | None = None
         """The timestamp of this turn, once a record has joined it."""
-        self.partitioner = config.partitioner
+        self._partitioner = config.partitioner
+        self._key_hashes = KeyHashes()
         self._cluster = cluster
         self._config = config
         self._incomplete = incomplete
@@ -90,7 +89,6 @@ class RecordAccumulator:
 
     def _end_turn(self) -> None:
         self.turn_ms = None
-        self.sticky_batches.clear()
         self._sender.drain()
 
     @property
@@ -107,52 +105,23 @@ class RecordAccumulator:
         self,
         topic: TopicQueues,
         partition: int | None,
-        record: RecordFields,
+        timestamp_ms: int,
+        key: bytes | None,
+        payload: bytes,
         deadline: float | None = None,
     ) -> Delivery:
-        """Add a checked record. Raises BufferFull (see `batch_for`), ConfigError."""
-        timestamp_ms, key, value, headers = record
-        if headers or value is None:
-            size = record_size(key, value, headers)
-        else:
-            size = RECORD_OVERHEAD_BYTES + len(value) + (len(key) if key else 0)
-        chosen = self.partition_for(topic, key) if partition is None else partition
-        batch = self.batch_for(topic, chosen, size, deadline)
-        if partition is not None:
-            batch.pinned = True
-        if timestamp_ms != self.turn_ms or deadline is not None:
-            self.sticky_batches.pop(topic.name, None)
-        elif chosen is None:
-            self.sticky_batches[topic.name] = batch
-        self._incomplete.size_bytes += size
-        return batch.append(record, size)
-
-    def append_accepted(
-        self, topic: TopicQueues, partition: int | None, record: RecordFields, deadline: float
-    ) -> Delivery:
-        """Add a record that `send` accepted earlier, or fail it alone."""
-        self.join_turn()
-        try:
-            if partition is not None and partition >= topic.partition_count:
-                raise no_such_partition(topic.name, topic.partition_count, partition)
-            return self.append(topic, partition, record, deadline)
-        except ConfigError as error:
-            return self._incomplete.reject(topic.name, partition, error)
-
-    def partition_for(self, topic: TopicQueues, key: bytes | None) -> int | None:
-        """The partition of a key; None if any will do. Raises ConfigError."""
-        if (partitioner := self.partitioner) is not None:
-            return custom_partition(partitioner, self._cluster.topics[topic.name], key)
-        return None if key is None else partition_for_key(key, topic.partition_count)
-
-    def batch_for(
-        self, topic: TopicQueues, partition: int | None, size: int, deadline: float | None = None
-    ) -> ProducerBatch:
-        """A batch that takes a record of `size` bytes, which the caller must then add.
+        """Add a checked record; `payload` has its key, value and headers.
 
         Raises ConfigError, and BufferFull unless it was accepted earlier and has its `deadline`.
         """
-        queue = topic.queues.get(topic.sticky if partition is None else partition)
+        chosen = partition
+        if chosen is None:
+            if self._partitioner is not None:
+                chosen = custom_partition(self._partitioner, self._cluster.topics[topic.name], key)
+            elif key is not None:
+                chosen = self._key_hashes[key] % topic.partition_count
+        size = RECORD_OVERHEAD_BYTES + len(payload)
+        queue = topic.queues.get(topic.sticky if chosen is None else chosen)
         batch = queue.unsent[-1] if queue is not None and queue.unsent else None
         if batch is None or batch.size_bytes + size > batch.limit_bytes:
             if size > _REQUEST_MAX_BYTES and size > self._config.buffer_bytes:
@@ -164,13 +133,34 @@ class RecordAccumulator:
                 self._incomplete.check_not_full()
             if queue is not None:
                 queue.close_last()
-            if partition is None:
-                partition = topic.sticky = self._next_sticky(topic)
-            batch = self._new_batch(topic, partition)
+            if chosen is None:
+                chosen = topic.sticky = self._next_sticky(topic)
+            batch = self._new_batch(topic, chosen)
         if deadline is not None and deadline < batch.deadline:
             batch.deadline = deadline
             self._incomplete.add(batch)
-        return batch
+        if partition is not None:
+            batch.pinned = True
+        self._incomplete.size_bytes += size
+        return batch.append(timestamp_ms, payload)
+
+    def append_accepted(
+        self,
+        topic: TopicQueues,
+        partition: int | None,
+        timestamp_ms: int,
+        key: bytes | None,
+        payload: bytes,
+        deadline: float,
+    ) -> Delivery:
+        """Add a record that `send` accepted earlier, or fail it alone."""
+        self.join_turn()
+        try:
+            if partition is not None and partition >= topic.partition_count:
+                raise no_such_partition(topic.name, topic.partition_count, partition)
+            return self.append(topic, partition, timestamp_ms, key, payload, deadline)
+        except ConfigError as error:
+            return self._incomplete.reject(topic.name, partition, error)
 
     def _next_sticky(self, topic: TopicQueues) -> int:
         if topic.partition_count == 1:
@@ -223,8 +213,8 @@ class RecordAccumulator:
             if queue.topic_id != info.topic_id and not queue.in_flight:
                 # The topic was recreated with fewer partitions; what was written is gone with it.
                 self._reroute(topic, [*queue.retries, *queue.unsent])
-            elif available and queue.partition not in available and not self.partitioner:
-                movable = [batch for batch in queue.unsent if not (batch.keys or batch.pinned)]
+            elif available and queue.partition not in available and not self._partitioner:
+                movable = [each for each in queue.unsent if not (each.pinned or each.has_keys)]
                 self._reroute(topic, movable)
 
     def _reroute(self, topic: TopicQueues, batches: list[ProducerBatch]) -> None:
@@ -233,10 +223,12 @@ class RecordAccumulator:
             if batch.pinned:
                 gone = no_such_partition(topic.name, topic.partition_count, batch.partition)
                 self._incomplete.complete(batch, gone)
-            elif batch.values:
+            elif batch.payloads:
                 moved = [
-                    self.append_accepted(topic, None, record, batch.deadline)
-                    for record in batch.records()
+                    self.append_accepted(
+                        topic, None, time_ms, key_and_value(payload)[0], payload, batch.deadline
+                    )
+                    for time_ms, payload in zip(batch.timestamps, batch.payloads, strict=True)
                     if not batch.done  # a rejected record fails the rest of its transaction
                 ]
                 self._incomplete.forward(batch, moved)

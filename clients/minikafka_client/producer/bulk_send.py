@@ -1,15 +1,16 @@
-"""`Producer.send_many`: fills batches with slices of a list instead of one record at a time."""
+"""`Producer.send_many`: waits for room between records, and tells where runs of them went."""
 
 from __future__ import annotations
 
 import asyncio
-from bisect import bisect_right
-from collections import defaultdict, deque
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import accumulate, groupby, repeat
-from operator import add, attrgetter
-from typing import Any, Final, NamedTuple, TypeAlias, cast
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import groupby, repeat
+from operator import attrgetter
+from typing import Any, Final
 
+from minikafka.records.builder import encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.errors import ConfigError, DeliveryTimeout
 from minikafka_client.producer.accumulator import TopicQueues
@@ -21,16 +22,14 @@ from minikafka_client.producer.record import (
     SentBatch,
     check_bytes,
     check_partition,
-    record_size,
 )
-
-_Column: TypeAlias = Sequence[bytes | None]
 
 _CHUNK_RECORDS: Final = 4096
 """The loop runs at least once for this many records."""
 
 
-class _Span(NamedTuple):
+@dataclass(slots=True)
+class _Span:
     """Consecutive records of one call; the batch may have other callers' records, too."""
 
     batch: ProduceResult
@@ -64,7 +63,8 @@ class BulkSend:
         self._headers = pipeline.headers_for(topic, headers)
         self._spans: deque[_Span] = deque()
         self._sent: list[SentBatch] = []
-        self._may_have_tombstones = False
+        self._last_spans: dict[int, _Span] = {}
+        """By partition."""
 
     async def run(
         self, keys: Sequence[Any] | None, values: Sequence[Any], deadline: float
@@ -78,7 +78,7 @@ class BulkSend:
             raise ConfigError(f"{len(keys)} keys for {len(values)} values")
         try:
             async with asyncio.timeout_at(deadline):
-                await self._append_all(keys, values, deadline)
+                await self._append_all(keys or [None] * len(values), values, deadline)
                 await self._pipeline.sender.without_linger(self._collect_all)
         except DeliveryTimeout:
             raise
@@ -92,83 +92,47 @@ class BulkSend:
 
     def _snapshot(self, column: Sequence[Any], field: str) -> list[Any]:
         """A copy, checked before anything is sent unless a serializer comes first."""
-        column = list(column)
-        if self._pipeline.serializer is None and set(map(type, column)) <= {bytes}:
-            return column
-        self._may_have_tombstones |= field == "value"
         if self._pipeline.serializer is None:
             return [check_bytes(each, field) for each in column]
-        return column
+        return list(column)
 
-    async def _append_all(
-        self, keys: Sequence[Any] | None, values: Sequence[Any], deadline: float
-    ) -> None:
+    async def _append_all(self, keys: list[Any], values: list[Any], deadline: float) -> None:
+        pipeline = self._pipeline
         for start in range(0, len(values), _CHUNK_RECORDS):
             if start:
                 await yield_to_loop()
-            partition = self._partition or 0
-            topic = await self._pipeline.pending.ready_topic(self._topic, partition, deadline)
-            if partition >= topic.partition_count:
-                raise no_such_partition(self._topic, topic.partition_count, partition)
-            chunk = slice(start, start + _CHUNK_RECORDS)
-            serialized = self._serialize(keys[chunk] if keys else (), values[chunk])
-            for chosen, columns in self._by_partition(topic, *serialized).items():
-                await self._append(topic, chosen, *columns)
+            topic = await self._ready_topic(deadline)
+            chunk = keys[start : start + _CHUNK_RECORDS], values[start : start + _CHUNK_RECORDS]
+            records: Iterable[tuple[bytes | None, bytes | None]] = zip(*chunk, strict=True)
+            if pipeline.serializer is not None:
+                records = list(map(pipeline.serializer.serialize, repeat(self._topic), *chunk))
+            for key, value in records:
+                while not pipeline.incomplete.has_room:
+                    await pipeline.sender.without_linger(pipeline.incomplete.wait_for_room)
+                    topic = await self._ready_topic(deadline)
+                self._append(topic, key, value)
 
-    def _serialize(self, keys: Sequence[Any], values: Sequence[Any]) -> tuple[_Column, _Column]:
-        serializer = self._pipeline.serializer
-        if serializer is None:
-            return keys, values
-        pairs = list(map(serializer.serialize, repeat(self._topic), keys or repeat(None), values))
-        return [key for key, _ in pairs] if keys else (), [value for _, value in pairs]
+    async def _ready_topic(self, deadline: float) -> TopicQueues:
+        """Checks all that may have changed while the call waited. Raises ClientError."""
+        partition = self._partition or 0
+        topic = await self._pipeline.pending.ready_topic(self._topic, partition, deadline)
+        if partition >= topic.partition_count:
+            raise no_such_partition(self._topic, topic.partition_count, partition)
+        self._collect_completed()
+        self._pipeline.check_accepting()
+        return topic
 
-    def _by_partition(
-        self, topic: TopicQueues, keys: _Column, values: _Column
-    ) -> Mapping[int | None, tuple[_Column, _Column]]:
+    def _append(self, topic: TopicQueues, key: bytes | None, value: bytes | None) -> None:
         accumulator = self._pipeline.accumulator
-        if self._partition is not None or not (keys or accumulator.partitioner):
-            return {self._partition: (keys, values)}
-        groups: dict[int | None, tuple[list[bytes | None], list[bytes | None]]]
-        groups = defaultdict(lambda: ([], []))
-        for key, value in zip(keys or repeat(None), values, strict=False):
-            group_keys, group_values = groups[accumulator.partition_for(topic, key)]
-            group_keys.append(key)
-            group_values.append(value)
-        return groups
-
-    async def _append(
-        self, topic: TopicQueues, partition: int | None, keys: _Column, values: _Column
-    ) -> None:
-        pipeline, accumulator = self._pipeline, self._pipeline.accumulator
-        ends = self._cumulative_sizes(keys, values)
-        start = 0
-        while start < len(values):
-            if not pipeline.incomplete.has_room:
-                await pipeline.sender.without_linger(pipeline.incomplete.wait_for_room)
-            self._collect_completed()
-            pipeline.check_accepting()
-            timestamp_ms = accumulator.join_turn()
-            batch = accumulator.batch_for(topic, partition, ends[start + 1] - ends[start])
-            fitting = bisect_right(ends, ends[start] + batch.limit_bytes - batch.size_bytes) - 1
-            stop = max(start + 1, fitting)
-            size, taken = ends[stop] - ends[start], values[start:stop]
-            self._spans.append(_Span(batch, len(batch.values), stop - start))
-            batch.set_timestamp(timestamp_ms)
-            batch.extend(keys[start:stop], taken, self._headers, size)
-            batch.has_tombstones |= self._may_have_tombstones and None in taken
-            batch.pinned |= self._partition is not None
-            pipeline.incomplete.size_bytes += size
-            start = stop
-
-    def _cumulative_sizes(self, keys: _Column, values: _Column) -> list[int]:
-        """At index n, the size of the first n records."""
-        if self._may_have_tombstones:
-            values = [value or b"" for value in values]
-        sizes: Iterator[int] = map(len, cast("Sequence[bytes]", values))
-        if keys:
-            sizes = map(add, sizes, [len(key or b"") for key in keys])
-        overhead = record_size(None, None, self._headers)
-        return list(accumulate(map(add, sizes, repeat(overhead)), initial=0))
+        now_ms = accumulator.turn_ms or accumulator.join_turn()
+        payload = encode_payload(key, value, self._headers)
+        delivery = accumulator.append(topic, self._partition, now_ms, key, payload)
+        batch, index = delivery.batch, delivery.index
+        span = self._last_spans.get(batch.partition)
+        if span is None or span.batch is not batch or span.start + span.record_count != index:
+            span = self._last_spans[batch.partition] = _Span(batch, index, 0)
+            self._spans.append(span)
+        span.record_count += 1
 
     def _collect_completed(self) -> None:
         """Notices a failure early, before all the rest is sent."""

@@ -12,7 +12,7 @@ from minikafka.protocol.messages.init_producer_id import (
 )
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import BrokerError, ClientError
-from minikafka_client.producer.batch_encoder import ProducerIdAndEpoch
+from minikafka_client.producer.batch import ProducerIdAndEpoch
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partition_queue import PartitionQueue
 

@@ -23,8 +23,7 @@ from uuid import UUID
 
 from minikafka.channel.backoff import Backoff
 from minikafka.records.batch import NO_SEQUENCE, next_sequence
-from minikafka_client.producer.batch import ProducerBatch
-from minikafka_client.producer.batch_encoder import ProducerIdAndEpoch
+from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
 
 
 class PartitionQueue:
@@ -97,7 +96,7 @@ class PartitionQueue:
         batch.limit_bytes = 0
         if batch.sequence == NO_SEQUENCE and self.producer.producer_id >= 0:
             batch.sequence = self._next_sequence
-            self._next_sequence = next_sequence(batch.sequence, len(batch.values))
+            self._next_sequence = next_sequence(batch.sequence, batch.record_count)
         self.leader = leader
         self.in_flight.append(batch)
         return batch

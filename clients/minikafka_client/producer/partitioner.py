@@ -8,7 +8,6 @@ then move to another (KIP-480).
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
 from random import Random
 from struct import Struct
 from typing import Final, TypeAlias
@@ -24,8 +23,8 @@ _SEED: Final = 0x9747B28C
 _M: Final = 0x5BD1E995
 _MASK: Final = 0xFFFFFFFF
 _words: Final = Struct("<I").iter_unpack
-_CACHED_KEYS: Final = 4096
-_CACHED_KEY_MAX_BYTES: Final = 128
+_CACHED_KEYS: Final = 1 << 16
+_CACHED_KEY_MAX_BYTES: Final = 64
 
 
 def murmur2(data: bytes) -> int:
@@ -42,14 +41,20 @@ def murmur2(data: bytes) -> int:
     return h ^ h >> 15
 
 
-# Hashing a key costs more than everything else in `send`, and keys tend to repeat.
-_cached_murmur2: Final = lru_cache(_CACHED_KEYS)(murmur2)
+class KeyHashes(dict[bytes, int]):
+    """`hashes[key] % partition_count` is the partition of a key.
 
+    Hashing is the dearest step of `send` and keys tend to repeat, so short ones are remembered, in
+    at most 11 MiB (ADR 27).
+    """
 
-def partition_for_key(key: bytes, partition_count: int) -> int:
-    """The partition of a topic that records with this key belong to."""
-    hashed = _cached_murmur2(key) if len(key) <= _CACHED_KEY_MAX_BYTES else murmur2(key)
-    return (hashed & 0x7FFFFFFF) % partition_count
+    def __missing__(self, key: bytes) -> int:
+        hashed = murmur2(key) & 0x7FFFFFFF
+        if len(key) <= _CACHED_KEY_MAX_BYTES:
+            if len(self) >= _CACHED_KEYS:
+                self.clear()
+            self[key] = hashed
+        return hashed
 
 
 def other_partition(random: Random, available: list[int], current: int) -> int:

@@ -11,14 +11,14 @@ import asyncio
 from collections import deque
 from typing import Final, NamedTuple
 
-from minikafka.records.builder import RecordFields
+from minikafka.records.builder import encode_payload
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import ClientError, SerializationError, Timeout
 from minikafka_client.producer.accumulator import RecordAccumulator, TopicQueues
 from minikafka_client.producer.delivery import Delivery, ProduceResult
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partitioner import no_such_partition
-from minikafka_client.producer.record import check_topic, record_size
+from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES, check_topic
 from minikafka_client.serialization.records import DeferredRecord, RecordSerializer
 
 _NEW_PARTITION_GRACE_S: Final = 0.5
@@ -29,10 +29,12 @@ _GROUP_INTERVAL_S: Final = 0.05
 
 
 class PendingRecord(NamedTuple):
-    """With `deferred`, the key and value in `fields` are still to be replaced by its own."""
+    """With `deferred`, which has the key and the value, `payload` is only the headers so far."""
 
     partition: int | None
-    fields: RecordFields
+    timestamp_ms: int
+    key: bytes | None
+    payload: bytes
     deferred: DeferredRecord | None = None
 
 
@@ -95,12 +97,11 @@ class PendingRecords:
         if backlog is None:
             check_topic(topic)
             backlog = self.backlogs[topic] = deque()
-            self._accumulator.sticky_batches.pop(topic, None)
             self._cluster.scope.spawn(self._work_off(topic, backlog), f"prepare {topic}")
         if not backlog or backlog[-1].done or now - backlog[-1].created > _GROUP_INTERVAL_S:
             backlog.append(_PendingGroup(topic, now, self._cluster.deadline()))
             self._incomplete.add(backlog[-1])
-        size = record_size(*record.fields[1:])
+        size = RECORD_OVERHEAD_BYTES + len(record.payload)
         if record.deferred is not None:
             size += record.deferred.size
         self._incomplete.size_bytes += size
@@ -172,11 +173,13 @@ class PendingRecords:
                 queue.close_last()  # later records must not inherit this group's deadline
 
     def _append(self, topic: TopicQueues, record: PendingRecord, deadline: float) -> Delivery:
-        timestamp_ms, key, value, headers = record.fields
-        if record.deferred is not None:
+        partition, timestamp_ms, key, payload, deferred = record
+        if deferred is not None:
             try:
-                key, value = record.deferred.serialize()
+                key, value = deferred.serialize()
             except SerializationError as error:
-                return self._incomplete.reject(topic.name, record.partition, error)
-        fields = (timestamp_ms, key, value, headers)
-        return self._accumulator.append_accepted(topic, record.partition, fields, deadline)
+                return self._incomplete.reject(topic.name, partition, error)
+            payload = encode_payload(key, value, payload)
+        return self._accumulator.append_accepted(
+            topic, partition, timestamp_ms, key, payload, deadline
+        )

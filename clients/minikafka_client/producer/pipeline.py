@@ -8,7 +8,7 @@ import logging
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from minikafka.records.builder import Headers
+from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
@@ -105,7 +105,6 @@ class Pipeline:
             return
         self._closed = asyncio.Event()
         self.is_open = False
-        self.accumulator.sticky_batches.clear()
         try:
             await self._wind_down(deadline)
         finally:
@@ -138,12 +137,11 @@ class Pipeline:
         if self._transactions is not None:
             self._transactions.check_open()
 
-    def headers_for(self, topic: str, headers: HeadersLike) -> Headers:
-        """The checked headers, with the caller's trace context."""
-        pairs = check_headers(headers) if headers else ()
-        if self._tracer is None:
-            return pairs
-        return check_headers(traced_headers(self._tracer, topic, pairs))
+    def headers_for(self, topic: str, headers: HeadersLike) -> bytes:
+        """The checked and encoded headers, with the caller's trace context."""
+        if self._tracer is not None:
+            headers = traced_headers(self._tracer, topic, list(check_headers(headers or ())))
+        return encode_headers(check_headers(headers)) if headers else NO_HEADERS
 
     def accept(
         self,
@@ -160,7 +158,7 @@ class Pipeline:
         """
         if not self.is_open or self._transactions is not None:
             self.check_accepting()
-        pairs = self.headers_for(name, headers) if headers or self._tracer is not None else ()
+        encoded_headers = self.headers_for(name, headers)
         if partition is not None and (type(partition) is not int or partition < 0):
             partition = check_partition(partition)
         now_ms = self.accumulator.turn_ms or self.accumulator.join_turn()
@@ -172,17 +170,17 @@ class Pipeline:
             key, value = self.serializer.serialize(name, key, value)
         else:
             deferred = self.serializer.defer(name, key, value)
-            held = PendingRecord(partition, (timestamp_ms, None, None, pairs), deferred)
+            held = PendingRecord(partition, timestamp_ms, None, encoded_headers, deferred)
             return self.pending.add(name, held)
-        record = (timestamp_ms, key, value, pairs)
+        payload = encode_payload(key, value, encoded_headers)
         topic = self.accumulator.topics.get(name)
         if (
             topic is None
             or (partition or 0) >= topic.partition_count
             or name in self.pending.backlogs
         ):
-            return self.pending.add(name, PendingRecord(partition, record))
-        return self.accumulator.append(topic, partition, record)
+            return self.pending.add(name, PendingRecord(partition, timestamp_ms, key, payload))
+        return self.accumulator.append(topic, partition, timestamp_ms, key, payload)
 
     # --- waiting
 
@@ -235,5 +233,4 @@ class Pipeline:
 
     async def commit_transaction(self, deadline: float) -> None:
         """Stop accepting records, flush, and commit."""
-        self.accumulator.sticky_batches.clear()
         await self.require_transactions().commit(self.flush, deadline)

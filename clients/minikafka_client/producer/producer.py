@@ -19,18 +19,13 @@ from minikafka_client.errors import Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
-from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.bulk_send import BulkSend
 from minikafka_client.producer.config import ACKS_ALL, ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import FailureHook
 from minikafka_client.producer.partitioner import Partitioner
 from minikafka_client.producer.pipeline import Pipeline
-from minikafka_client.producer.record import (
-    RECORD_OVERHEAD_BYTES,
-    HeadersLike,
-    SentBatch,
-)
+from minikafka_client.producer.record import HeadersLike, SentBatch
 from minikafka_client.producer.transaction import Transaction
 from minikafka_client.serialization.records import K, RecordSerializer, SerializerLike, V
 
@@ -89,7 +84,6 @@ class Producer(Generic[K, V]):
         self._metrics = Metrics()
         self._starting = asyncio.Lock()
         self._pipeline: Pipeline | None = None
-        self._sticky_batches: Mapping[str, ProducerBatch] = {}
 
     # --- life
 
@@ -112,8 +106,6 @@ class Producer(Generic[K, V]):
             cluster = Cluster(self._config, self._metrics)
             self._pipeline = Pipeline(cluster, self._producer_config, self._serializer)
             await self._pipeline.start()
-            if self._serializer is None and self._config.tracer is None:
-                self._sticky_batches = self._pipeline.accumulator.sticky_batches
 
     async def close(self, timeout_ms: float | None = None) -> None:
         """Deliver for at most `timeout_ms` (`close_timeout_ms`), fail the rest, and disconnect.
@@ -150,19 +142,6 @@ class Producer(Generic[K, V]):
         and for a malformed record TypeError, ValueError or SerializationError.
         """
         pipeline = self._pipeline or self._open()
-        if key is None and partition is None and timestamp_ms is None and not headers:
-            # The most common case without a further call. Measured: bench/sdk/produce.py.
-            batch = self._sticky_batches.get(topic)
-            if batch is not None and type(value) is bytes:
-                size = RECORD_OVERHEAD_BYTES + len(value)
-                if (total := batch.size_bytes + size) <= batch.limit_bytes:
-                    delivery = Delivery()
-                    delivery.batch = batch
-                    delivery.index = len(batch.values)
-                    batch.values.append(value)
-                    batch.size_bytes = total
-                    pipeline.incomplete.size_bytes += size
-                    return delivery
         return pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
 
     def post(

@@ -1,12 +1,12 @@
 """The checks that a record passes before it is accepted, and what describes it once written.
 
-Records are encoded later, a batch at a time. Whatever could fail then has to fail here, where the
-error reaches the caller and affects no other record.
+Whatever could fail later, in a batch, has to fail here, where the error reaches the caller and
+affects no other record.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Final, NamedTuple, SupportsIndex, TypeAlias
 
 from minikafka.records.builder import Headers
@@ -15,9 +15,8 @@ from minikafka_client.errors import ConfigError
 HeadersLike: TypeAlias = Headers | Mapping[str, bytes | None]
 """Headers as (name, value) pairs, in which a name may repeat, or as a mapping."""
 
-RECORD_OVERHEAD_BYTES: Final = 21
-"""What is reserved for a record besides its key, value and headers."""
-_HEADER_OVERHEAD_BYTES: Final = 10
+RECORD_OVERHEAD_BYTES: Final = 18
+"""What is reserved for a record besides its payload."""
 _NO_TIMESTAMP: Final = -1
 
 
@@ -51,16 +50,16 @@ def check_bytes(data: object, field: str) -> bytes | None:
 
 
 def check_headers(headers: HeadersLike) -> Headers:
-    """A copy of the headers as pairs. Raises TypeError, or ValueError for a name not in UTF-8."""
-    pairs: Iterable[tuple[object, object]]
-    pairs = headers.items() if hasattr(headers, "items") else headers
-    checked: list[tuple[str, bytes | None]] = []
+    """The headers as pairs, not always a copy. Raises TypeError, ValueError for a bad name."""
+    pairs: Headers
+    if type(headers) is list:
+        pairs = headers
+    else:
+        pairs = list(headers.items() if hasattr(headers, "items") else headers)
     for name, value in pairs:
-        if type(name) is str and name.isascii() and type(value) is bytes:
-            checked.append((name, value))
-        else:
-            checked.append((_check_header_name(name), check_bytes(value, "header value")))
-    return checked
+        if type(name) is not str or type(value) is not bytes:
+            return [(_check_header_name(n), check_bytes(v, "header value")) for n, v in pairs]
+    return pairs
 
 
 def _check_header_name(name: object) -> str:
@@ -99,11 +98,3 @@ def _check_integer(name: str, given: object, start: int, stop: int) -> int:
     if not start <= number < stop:
         raise ConfigError(f"{name} is {number}, outside of {start} to {stop - 1}")
     return number
-
-
-def record_size(key: bytes | None, value: bytes | None, headers: Headers) -> int:
-    """The bytes that a record counts for in a batch and in the buffer."""
-    size = RECORD_OVERHEAD_BYTES + len(key or b"") + len(value or b"")
-    for name, data in headers:
-        size += _HEADER_OVERHEAD_BYTES + len(name.encode()) + len(data or b"")
-    return size

@@ -17,6 +17,7 @@ from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.produce import PartitionProduceResponse
+from minikafka.records.builder import key_and_value
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import BrokerError, ClientError
 from minikafka_client.producer.batch import ProducerBatch
@@ -74,7 +75,7 @@ class ResponseHandler:
         """Complete a batch in flight as written."""
         queue.acknowledged(batch)
         self._warned.discard(queue)
-        self._sent_records.value += len(batch.values)
+        self._sent_records.value += batch.record_count
         self._sent_batches.value += 1
         self._latency.record(self._loop.time() - batch.created)
         self._incomplete.complete(batch)
@@ -130,8 +131,9 @@ class ResponseHandler:
             queue.max_batch_bytes = min(queue.max_batch_bytes, batch.size_bytes // 2)
             self._split(queue, batch, [batch.record_count // 2])
             return
+        _, value = key_and_value(batch.payloads[0])
         reason = (
-            f"a record of {len(batch.values[0] or b'')} bytes ({len(batch.encoded)} as sent) "
+            f"a record of {len(value or b'')} bytes ({len(batch.encoded)} as sent) "
             f"exceeds the topic's {_SIZE_SETTINGS[code]}: raise that, or use compression"
         )
         self._incomplete.complete(batch, BrokerError(code, batch.location, reason))

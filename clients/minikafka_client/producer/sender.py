@@ -24,10 +24,10 @@ from minikafka.protocol.messages.produce import (
     TopicProduceData,
 )
 from minikafka.protocol.types import Buffer
+from minikafka.records.batch import TRANSACTIONAL_BIT
 from minikafka_client.cluster import Cluster, TopicInfo
 from minikafka_client.errors import BrokerError, ClientError, NotConnected
 from minikafka_client.producer.batch import ProducerBatch
-from minikafka_client.producer.batch_encoder import BatchEncoder
 from minikafka_client.producer.config import ProducerConfig
 from minikafka_client.producer.idempotence import Admission
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
@@ -66,7 +66,7 @@ class Sender:
         self._admission = admission
         self._on_metadata = on_metadata
         self._responses = ResponseHandler(cluster, incomplete, self._refresh_soon)
-        self._encoder = BatchEncoder(config.codec, transactional=bool(config.transactional_id))
+        self._attributes = config.codec | (TRANSACTIONAL_BIT if config.transactional_id else 0)
         self._loop = asyncio.get_running_loop()
         self._timeout_s = cluster.config.request_timeout_s
         self._in_flight: defaultdict[int, int] = defaultdict(int)
@@ -122,7 +122,7 @@ class Sender:
                 continue
             sizes[leader] = size + batch.size_bytes
             queue.take(leader)
-            batch.encoded = batch.encoded or self._encoder.encode(batch, queue.producer)
+            batch.encoded = batch.encoded or batch.encode(self._attributes, queue.producer)
             requests.setdefault(leader, {})[queue.topic, queue.partition] = (queue, batch)
             del self.queues[queue]
             if queue.unsent or queue.retries:

@@ -38,7 +38,7 @@ from minikafka_client.coordinator import Coordinator, CoordinatorType
 from minikafka_client.errors import BrokerError, Timeout
 from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.group_coordinator import GroupMetadata
-from minikafka_client.producer.batch_encoder import ProducerIdAndEpoch
+from minikafka_client.producer.batch import ProducerIdAndEpoch
 
 T = TypeVar("T")
 

@@ -3,8 +3,7 @@
 from uuid import UUID
 
 from minikafka_client.errors import DeliveryTimeout
-from minikafka_client.producer.batch import ProducerBatch
-from minikafka_client.producer.batch_encoder import ProducerIdAndEpoch
+from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
 from minikafka_client.producer.partition_queue import PartitionQueue
 
 LEADER = 0
@@ -17,7 +16,7 @@ def queue_with(*record_counts: int) -> PartitionQueue:
         batch = ProducerBatch("t", 0, 0.0, 10.0)
         queue.add(batch, 1000)
         for _ in range(count):
-            batch.append((1000, None, b"v", ()), 1)
+            batch.append(1000, b"payload")
     return queue
 
 

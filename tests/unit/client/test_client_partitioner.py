@@ -3,8 +3,9 @@
 from random import Random
 
 import pytest
+from aiokafka.partitioner import DefaultPartitioner  # type: ignore[import-untyped]  # it has none
 
-from minikafka_client.producer.partitioner import murmur2, other_partition, partition_for_key
+from minikafka_client.producer.partitioner import KeyHashes, murmur2, other_partition
 
 
 @pytest.mark.parametrize(
@@ -22,9 +23,19 @@ def test_hashes_are_javas(key: bytes, signed: int) -> None:
     assert murmur2(key) == signed & 0xFFFFFFFF
 
 
-def test_a_key_has_one_partition_and_keys_use_all() -> None:
-    found = {partition_for_key(b"%d" % number, 7) for number in range(200)}
-    assert found == set(range(7))
+def test_keys_go_where_aiokafka_sends_them_also_when_remembered() -> None:
+    random, hashes, partitions = Random(0), KeyHashes(), list(range(12))
+    keys = [random.randbytes(length) for length in range(140) for _ in range(5)]
+    expected = [DefaultPartitioner()(key, partitions, partitions) for key in keys]
+    assert [hashes[key] % 12 for key in keys * 2] == expected * 2
+
+
+def test_neither_many_nor_long_keys_are_kept() -> None:
+    hashes = KeyHashes()
+    for key in (b"k" * 65, *(b"%d" % number for number in range(70_000)), b"l" * 65):
+        assert hashes[key] >= 0
+        assert len(hashes) <= 65_536
+    assert max(map(len, hashes)) == 5
 
 
 def test_another_partition_is_another_one_if_there_is_any() -> None:
