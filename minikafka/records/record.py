@@ -33,7 +33,8 @@ Headers = tuple[tuple[str, bytes | None], ...]
 DECOMPRESSED_LIMIT_BYTES = 1 << 30
 _NO_HEADERS: Headers = ()
 
-# In CPython a lookup is faster than shifts. `ONE_BYTE[a]` is the varint of the one byte a, and
+# Varints of one byte, and of two where those are common, are read in place, and in CPython a
+# lookup is faster than shifts. `ONE_BYTE[a]` is the varint of the one byte a, and
 # `FIRST_BYTE[a] + SECOND_BYTE[b]` that of the two bytes a, b. Negative means: another form.
 _OTHER = -(1 << 20)
 ONE_BYTE = tuple(_OTHER if byte & 0x81 else byte >> 1 for byte in range(256))
@@ -85,10 +86,7 @@ def decode_records_as(
 def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much as a field
     kind: type[R], prefix: tuple[object, ...], data: bytes, header: BatchHeader
 ) -> list[R]:
-    """The records of a decompressed body. Raises MalformedRecordError, IndexError.
-
-    Varints of one byte, and of two where those are common, are read in place.
-    """
+    """The records of a decompressed body. Raises MalformedRecordError, IndexError."""
     records: list[R] = []
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
