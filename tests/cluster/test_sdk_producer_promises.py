@@ -179,6 +179,36 @@ async def test_send_many_reports_its_own_records(
     assert [(r.partition, r.key, r.value) for r in records] == sorted(expected, key=lambda e: e[0])
 
 
+async def test_calls_of_send_many_share_a_small_buffer(shared_broker: RunningBroker) -> None:
+    topic = await new_topic(shared_broker, 3)
+    lists = [[name + value for value in VALUES] for name in (b"a", b"b")]
+    async with Producer(shared_broker.bootstrap, buffer_bytes=4000) as producer:
+        results = await asyncio.gather(*(producer.send_many(topic, v, keys=v) for v in lists))
+    stored = {
+        (r.partition, r.offset): r.value for r in await committed_records(shared_broker, topic)
+    }
+    assert len(stored) == 2 * len(VALUES)
+    for values, sent in zip(lists, results, strict=True):
+        for partition in range(3):
+            runs = [each for each in sent if each.partition == partition]
+            offsets = [run.base_offset + n for run in runs for n in range(run.record_count)]
+            expected = [value for value in values if KeyHashes()[value] % 3 == partition]
+            assert [stored[partition, offset] for offset in offsets] == expected
+
+
+async def test_the_caller_may_reuse_its_buffers(
+    shared_broker: RunningBroker, producer: Producer, topic: str
+) -> None:
+    for _ in ("before the topic is known", "and after"):
+        buffer: Any = bytearray(b"old")
+        headers = [("name", b"old")]
+        handle = producer.send(topic, buffer, key=buffer, headers=headers)
+        buffer[:], headers[0] = b"new", ("name", b"new")
+        await handle
+    found = [(r.key, r.value, r.headers) for r in await committed_records(shared_broker, topic)]
+    assert found == [(b"old", b"old", (("name", b"old"),))] * 2
+
+
 class BoundJson(Serializer[Any]):
     async def bind(self, context: SerializationContext) -> Callable[[Any], bytes]:
         return serialize_json
