@@ -77,6 +77,8 @@ def decode_records_as(
     body = memoryview(batch)[HEADER_BYTES:]
     codec = header.attributes & CODEC_MASK
     data = bytes(body) if codec == Codec.NONE else decompress(codec, body, limit_bytes)
+    if header.record_count < 0:
+        raise CorruptRecordError("malformed record: negative number of records")
     try:
         return _decode(kind, prefix, data, header)
     except (MalformedRecordError, IndexError) as error:
@@ -91,8 +93,6 @@ def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
     append_time = header.max_timestamp if header.timestamp_type == LOG_APPEND_TIME else None
-    if header.record_count < 0:
-        raise MalformedRecordError("negative number of records")
     at = 0
     key: bytes | None
     value: bytes | None
@@ -130,9 +130,7 @@ def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much
         if (count := short[data[at]]) >= 0:
             at += 1
         else:
-            count, at = read_varint(data, at)
-            if count < 0 or count > len(data) - at:
-                raise MalformedRecordError("impossible number of headers")
+            count, at = _read_header_count(data, at)
         headers = []
         while count:
             count -= 1
@@ -157,6 +155,13 @@ def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much
     if at != len(data):
         raise MalformedRecordError("bytes left over after the last record")
     return records
+
+
+def _read_header_count(data: bytes, position: int) -> tuple[int, int]:
+    count, at = read_varint(data, position)
+    if count < 0 or count > len(data) - at:
+        raise MalformedRecordError("impossible number of headers")
+    return count, at
 
 
 def read_bytes(data: bytes, position: int) -> tuple[bytes | None, int]:
