@@ -9,7 +9,7 @@ from __future__ import annotations
 from minikafka.controller.commands import COMMANDS
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 
-_COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller_commands")
+_COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller.commands")
 # Which module serves an API to clients, and on the controllers' listener; what stands here is
 # advertised there. One module serves the controller's commands on both, save those that this broker
 # has to judge first. A module, with its message classes, is imported when its first request comes:
@@ -17,11 +17,11 @@ _COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller_commands")
 # (ADR 16).
 SERVED: dict[ApiKey, str] = {
     **{key: module for key, module in _COMMANDS.items() if key in ADVERTISED_BROKER},
-    ApiKey.PRODUCE: "minikafka.api.produce.handler",
-    ApiKey.FETCH: "minikafka.api.fetch.handler",
-    ApiKey.LIST_OFFSETS: "minikafka.api.offsets",
+    ApiKey.PRODUCE: "minikafka.api.partitions.produce",
+    ApiKey.FETCH: "minikafka.api.partitions.fetch",
+    ApiKey.LIST_OFFSETS: "minikafka.api.partitions.offsets",
     ApiKey.METADATA: "minikafka.api.discovery.metadata",
-    ApiKey.SASL_HANDSHAKE: "minikafka.api.sasl",
+    ApiKey.SASL_HANDSHAKE: "minikafka.api.connection.sasl",
     ApiKey.OFFSET_COMMIT: "minikafka.api.groups.offset_commit",
     ApiKey.OFFSET_FETCH: "minikafka.api.groups.offset_fetch",
     ApiKey.FIND_COORDINATOR: "minikafka.api.discovery.find_coordinator",
@@ -31,10 +31,10 @@ SERVED: dict[ApiKey, str] = {
     ApiKey.SYNC_GROUP: "minikafka.api.groups.membership",
     ApiKey.DESCRIBE_GROUPS: "minikafka.api.groups.administration",
     ApiKey.LIST_GROUPS: "minikafka.api.groups.administration",
-    ApiKey.API_VERSIONS: "minikafka.api.api_versions",
+    ApiKey.API_VERSIONS: "minikafka.api.connection.api_versions",
     ApiKey.DELETE_RECORDS: "minikafka.api.admin.records_deletion",
     ApiKey.INIT_PRODUCER_ID: "minikafka.api.transactions.init_producer_id",
-    ApiKey.OFFSET_FOR_LEADER_EPOCH: "minikafka.api.offsets",
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: "minikafka.api.partitions.offsets",
     ApiKey.ADD_PARTITIONS_TO_TXN: "minikafka.api.transactions.producer_requests",
     ApiKey.ADD_OFFSETS_TO_TXN: "minikafka.api.transactions.producer_requests",
     ApiKey.END_TXN: "minikafka.api.transactions.producer_requests",
@@ -66,24 +66,24 @@ SERVED: dict[ApiKey, str] = {
 }
 SERVED_BY_CONTROLLER: dict[ApiKey, str] = {
     **_COMMANDS,
-    ApiKey.FETCH: "minikafka.api.raft",
-    ApiKey.SASL_HANDSHAKE: "minikafka.api.sasl",
-    ApiKey.API_VERSIONS: "minikafka.api.api_versions",
+    ApiKey.FETCH: "minikafka.api.controller.raft",
+    ApiKey.SASL_HANDSHAKE: "minikafka.api.connection.sasl",
+    ApiKey.API_VERSIONS: "minikafka.api.connection.api_versions",
     ApiKey.DESCRIBE_ACLS: "minikafka.api.admin.acls",
     ApiKey.CREATE_ACLS: "minikafka.api.admin.acls",
     ApiKey.DELETE_ACLS: "minikafka.api.admin.acls",
     ApiKey.DESCRIBE_CONFIGS: "minikafka.api.admin.configs",
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: "minikafka.api.admin.scram_credentials",
-    ApiKey.VOTE: "minikafka.api.raft",
-    ApiKey.BEGIN_QUORUM_EPOCH: "minikafka.api.raft",
-    ApiKey.END_QUORUM_EPOCH: "minikafka.api.raft",
+    ApiKey.VOTE: "minikafka.api.controller.raft",
+    ApiKey.BEGIN_QUORUM_EPOCH: "minikafka.api.controller.raft",
+    ApiKey.END_QUORUM_EPOCH: "minikafka.api.controller.raft",
     ApiKey.DESCRIBE_QUORUM: "minikafka.api.admin.quorum",
-    ApiKey.ENVELOPE: "minikafka.api.envelope",
-    ApiKey.FETCH_SNAPSHOT: "minikafka.api.raft",
+    ApiKey.ENVELOPE: "minikafka.api.controller.envelope",
+    ApiKey.FETCH_SNAPSHOT: "minikafka.api.controller.raft",
     ApiKey.DESCRIBE_CLUSTER: "minikafka.api.admin.controller_cluster",
     ApiKey.ADD_RAFT_VOTER: "minikafka.api.admin.quorum",
     ApiKey.REMOVE_RAFT_VOTER: "minikafka.api.admin.quorum",
-    ApiKey.UPDATE_RAFT_VOTER: "minikafka.api.raft",
+    ApiKey.UPDATE_RAFT_VOTER: "minikafka.api.controller.raft",
 }
 
 

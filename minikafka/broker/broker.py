@@ -20,9 +20,6 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.listeners import Address, ListenError, Listeners
-from minikafka.api.services import ControllerServices
 from minikafka.broker.dynamic_config import DynamicBrokerConfig
 from minikafka.broker.log_directories import LogDirectories
 from minikafka.broker.server import DRAIN_TIMEOUT_S, BrokerServer, StartError
@@ -30,9 +27,10 @@ from minikafka.controller.controller import ClusterController
 from minikafka.controller_server.node_to_controller import NodeToControllerChannel
 from minikafka.controller_server.quorum_controller import ACTIVATE_TASK
 from minikafka.controller_server.server import ControllerServer
+from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.metadata.image import MetadataImage
-from minikafka.network.exchange import Serve
+from minikafka.network.listeners import Address, ListenError, Listeners
 from minikafka.protocol.errors import KafkaError
 from minikafka.quorum.cluster_id import find_cluster_id
 from minikafka.quorum.driver import QUORUM_TASK
@@ -43,6 +41,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.tasks import Scope
+from minikafka.services.node_services import ControllerServices
 from minikafka.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.broker")
@@ -73,12 +72,12 @@ class Broker:
         random: Random,
         metadata_disk: Disk | None = None,
         age_clock: AgeClock | None = None,
-        intercept: Callable[[Dispatcher], Serve] | None = None,
+        intercept: Callable[[Dispatcher], Interceptor] | None = None,
     ) -> None:
         """`metadata_disk` gives the metadata log an fsync executor of its own.
 
         The test kit passes an `age_clock` that it can move, and `intercept`, which is called once
-        with the broker's dispatcher and returns what serves requests in its place (ADR 17).
+        with the broker's dispatcher and returns its `interceptor` (ADR 17).
         """
         self._settings = settings
         self._given_cluster_id = cluster_id

@@ -12,8 +12,8 @@ import logging
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minikafka.api.listeners import Listeners
     from minikafka.broker.lifecycle import BrokerLifecycleManager
+    from minikafka.network.listeners import Listeners
     from minikafka.runtime.tasks import Scope
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.listeners import Listener

@@ -35,10 +35,10 @@ from minikafka.protocol.messages.broker_registration import (
 )
 
 if TYPE_CHECKING:
-    from minikafka.api.listeners import Endpoint
     from minikafka.controller_server.node_to_controller import NodeToControllerChannel
     from minikafka.metadata.delta import MetadataDelta
     from minikafka.metadata.image import MetadataImage
+    from minikafka.network.listeners import Endpoint
     from minikafka.runtime.tasks import Scope
     from minikafka.settings.broker import BrokerSettings
 

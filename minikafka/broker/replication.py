@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from minikafka.replication.follower.fetcher_context import FetcherContext
 
 if TYPE_CHECKING:
-    from minikafka.api.services import BrokerServices
     from minikafka.broker.lifecycle import BrokerLifecycleManager
+    from minikafka.services.node_services import BrokerServices
 
 
 def start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManager) -> None:

@@ -7,18 +7,18 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.listeners import Listeners
-from minikafka.api.produce.burst import ProduceBursts
-from minikafka.api.services import BrokerServices
+from minikafka.api.served_apis import SERVED
 from minikafka.broker.assignments_manager import AssignmentsManager
 from minikafka.broker.dynamic_listeners import DynamicListeners
 from minikafka.broker.lifecycle import BrokerLifecycleManager
 from minikafka.broker.replication import start_replication
+from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.metadata.features import levels_to_raise
+from minikafka.network.listeners import Listeners
 from minikafka.replication.fetch_session import FetchSessionCache
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.tasks import Scope
+from minikafka.services.node_services import BrokerServices
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.metadata.delta import MetadataDelta
     from minikafka.metadata.image import MetadataImage
-    from minikafka.network.exchange import Serve
     from minikafka.quorum.manager import RaftManager
     from minikafka.quorum.storage import Storage
     from minikafka.replication.partition import Partition
@@ -63,7 +62,7 @@ class BrokerServer:
         random: Random,
         scope: Scope,
         dynamic_config: DynamicBrokerConfig,
-        intercept: Callable[[Dispatcher], Serve] | None,
+        intercept: Callable[[Dispatcher], Interceptor] | None,
     ) -> None:
         self._settings = settings
         self._quorum = quorum
@@ -126,7 +125,7 @@ class BrokerServer:
             purgatory=self._purgatory,
             **of_node,
         )
-        dispatcher, intercept = Dispatcher(services), self._intercept
+        dispatcher = Dispatcher(services, SERVED)
         coordinators = (services.groups, services.transactions)
         for each in coordinators:
             quorum.on_publish(each.publish)
@@ -145,11 +144,9 @@ class BrokerServer:
         await _unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
-        if intercept is None:
-            bursts = ProduceBursts(services.request_templates)
-            await self.listeners.accept(dispatcher.serve, bursts.serve)
-        else:
-            await self.listeners.accept(intercept(dispatcher))
+        if self._intercept is not None:
+            dispatcher.interceptor = self._intercept(dispatcher)
+        await self.listeners.accept(dispatcher.serve)
         services.producer_ids.start()
         _name_features_to_raise(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)

@@ -2,7 +2,7 @@
 
 What no row says is the same for all. A command is received on the controllers' listener and, where
 Kafka's brokers offer it, on the clients', which pass it on to the active controller
-(`api/controller_commands.py`). `ClusterController.decide` calls the function that the row names;
+(`api/controller/commands.py`). `ClusterController.decide` calls the function that the row names;
 the records of its decision are appended, and its response leaves when they are committed
 (`controller_server/quorum_controller.py`).
 """

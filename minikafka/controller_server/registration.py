@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from uuid import UUID
 
-    from minikafka.api.listeners import Endpoint
     from minikafka.controller_server.node_to_controller import NodeToControllerChannel
+    from minikafka.network.listeners import Endpoint
 
 _LOG = logging.getLogger("minikafka.controller")
 

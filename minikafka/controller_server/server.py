@@ -4,23 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.listeners import Listeners
+from minikafka.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.controller_server.liveness import BrokerLiveness
 from minikafka.controller_server.quorum_controller import QuorumController
 from minikafka.controller_server.registration import register_controller
+from minikafka.dispatch.dispatcher import Dispatcher
+from minikafka.network.listeners import Listeners
 from minikafka.runtime.entropy import random_uuid
 
 if TYPE_CHECKING:
     from random import Random
 
-    from minikafka.api.services import ControllerServices
     from minikafka.controller.controller import ClusterController
     from minikafka.controller_server.node_to_controller import NodeToControllerChannel
     from minikafka.quorum.manager import RaftManager
     from minikafka.quorum.storage import Storage
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
+    from minikafka.services.node_services import ControllerServices
     from minikafka.settings.broker import BrokerSettings
 
 
@@ -61,7 +62,7 @@ class ControllerServer:
         endpoints = self.listeners.of_controller()
         await self._quorum.start([endpoint[:3] for endpoint in endpoints])
         self._liveness.begin(self._quorum.image)
-        await self.listeners.accept(Dispatcher(services).serve)
+        await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve)
         registration = register_controller(
             channel, self._settings.node_id, random_uuid(random), endpoints
         )

@@ -3,8 +3,6 @@
 Segment, indexes, leader epochs and producer state follow each batch in the same turn of the loop.
 """
 
-from collections.abc import Sequence
-
 from minikafka.log.batches import with_time
 from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_disk_full
 from minikafka.log.leader_epochs import NO_EPOCH, LeaderEpochs
@@ -12,14 +10,15 @@ from minikafka.log.log_state import LogState
 from minikafka.log.markers import read_marker
 from minikafka.log.producers.snapshots import ProducerSnapshots
 from minikafka.log.producers.state import ProducerStates
-from minikafka.log.segment import Segment
 from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.log.segments import LogSegments
 from minikafka.log.unflushed_files import UnflushedFiles
 from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.screening import Screened
 from minikafka.runtime.buffers import Buffer
+
+_RECENT_BATCHES = 16
+"""Of so many the position is kept; who is further behind shares one search among more."""
 
 
 class LogAppender:
@@ -53,62 +52,20 @@ class LogAppender:
         """
         log, segments = self._log, self._segments
         base_offset = log.log_end_offset
-        size = len(batch)
         last_offset = base_offset + header.last_offset_delta
-        timestamp = header.max_timestamp
-        segment = segments.active
-        if (  # `has_room` written out, for every produced batch comes by here
-            segment.size + size > segments.segment_bytes
-            or last_offset > segment.last_offset_limit
-            or (timestamp if segment.first_timestamp >= 0 else wall_ms) > segment.roll_at
-        ):
-            segment = self._roll_if_due(header, base_offset, size, wall_ms)
+        if not segments.has_room(header.max_timestamp, last_offset, len(batch), wall_ms):
+            self._roll_if_due(header, base_offset, len(batch), wall_ms)
         if leader_epoch != segments.last_batch_epoch:
             # Before the batch: what can fail must not fail when the batch is in the log.
             self._begin_epoch(leader_epoch, base_offset)
         assign_offsets(batch, base_offset, leader_epoch)
         try:
-            segment.file.append((batch,))
+            segments.active.file.append((batch,))
         except OSError:
             assign_offsets(batch, 0, NO_EPOCH)
             raise
-        segments.last_append = (base_offset, segment.size)
-        segment.batches_appended([(last_offset, timestamp, size)], segments.index_interval_bytes)
-        log.log_end_offset = last_offset + 1
-        if header.producer_id >= 0:
-            self._update_producers(header, base_offset, batch)
+        self._batch_written(header, base_offset, batch)
         return base_offset
-
-    def append_together(
-        self,
-        batches: Sequence[memoryview],
-        screened: Screened,
-        leader_epoch: int,
-        wall_ms: int,
-    ) -> list[int] | None:
-        """`append` for several batches, with one write; returns their base offsets and the log end.
-
-        None, with nothing changed, if one might begin a segment or a leader epoch.
-        """
-        log, segments = self._log, self._segments
-        segment = segments.active
-        offsets, extents, size, max_timestamp, sequenced = screened
-        if not (
-            segment.size
-            and leader_epoch == segments.last_batch_epoch
-            and segments.has_room(max_timestamp, offsets[-1] - 1, size, wall_ms)
-            and len(segment.index.offsets) + len(batches) <= segment.index_entries_max
-        ):
-            return None
-        for at, batch in enumerate(batches):
-            assign_offsets(batch, offsets[at], leader_epoch)
-        segment.file.append(batches)
-        segment.batches_appended(extents, segments.index_interval_bytes)
-        for header in sequenced:
-            self._producers.update(header, header.base_offset)
-        segments.last_append = (offsets[-2], segment.size - len(batches[-1]))
-        log.log_end_offset = offsets[-1]
-        return offsets
 
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
@@ -167,25 +124,33 @@ class LogAppender:
         """Write batches that follow each other into the active segment by one system call."""
         if not batches:
             return
-        log, segments = self._log, self._segments
-        segment = segments.active
+        segments = self._segments
         for header, _ in batches:
             if header.partition_leader_epoch != segments.last_batch_epoch:
                 # Before the batches: what can fail must not fail when they are in the log.
                 self._begin_epoch(header.partition_leader_epoch, header.base_offset)
-        segment.file.append([batch for _, batch in batches])
-        extents = [(each.last_offset, each.max_timestamp, len(batch)) for each, batch in batches]
-        segment.batches_appended(extents, segments.index_interval_bytes)
-        log.log_end_offset = batches[-1][0].next_offset
+        segments.active.file.append([batch for _, batch in batches])
         for header, batch in batches:
-            if header.producer_id >= 0:
-                self._update_producers(header, header.base_offset, batch)
+            self._batch_written(header, header.base_offset, batch)
 
-    def _update_producers(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
+    def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
+        """Let segment, log end and producer state follow a batch that is in the file now."""
+        segments = self._segments
+        segment, recent = segments.active, segments.recent_positions
+        if len(recent) >= _RECENT_BATCHES:
+            del recent[next(iter(recent))]
+        recent[base_offset] = segment.size
+        last_offset = base_offset + header.last_offset_delta
+        segment.batch_appended(
+            last_offset, header.max_timestamp, len(batch), segments.index_interval_bytes
+        )
+        self._log.log_end_offset = last_offset + 1
+        if header.producer_id < 0:
+            return
         marker = read_marker(header, batch) if header.attributes & CONTROL_BIT else None
         completed = self._producers.update(header, base_offset, marker)
         if completed is not None and completed.aborted:
-            index = self._segments.active.transaction_index
+            index = segment.transaction_index
             try:
                 index.append(self._producers.transactions.aborted_entry(completed))
             except OSError as error:
@@ -207,10 +172,8 @@ class LogAppender:
             self._unflushed.write_leader_epochs(epochs)
         self._segments.last_batch_epoch = epoch
 
-    def _roll_if_due(
-        self, header: BatchHeader, base_offset: int, size: int, wall_ms: int
-    ) -> Segment:
-        """The active segment, after a roll if the batch needs one."""
+    def _roll_if_due(self, header: BatchHeader, base_offset: int, size: int, wall_ms: int) -> None:
+        """Roll, if the batch needs a new segment."""
         segments = self._segments
         segments.wall_ms = wall_ms
         last_offset = base_offset + header.last_offset_delta
@@ -218,7 +181,6 @@ class LogAppender:
             self.roll(wall_ms, base_offset)
         if not segments.active.size:
             segments.set_roll_limits(header.max_timestamp)
-        return segments.active
 
     def roll(self, wall_ms: int, base_offset: int = -1) -> None:
         """Seal the active segment and begin one at `base_offset` (at least the log end).

@@ -15,10 +15,10 @@ from minikafka.records.batch import (
 )
 from minikafka.runtime.disk import DataFile
 
-SHORT_HEADER = Struct(">qi4xb6xi")
+_SHORT_HEADER = Struct(">qi4xb6xi")
 """Base offset, batch length, magic, last offset delta: what a search needs of a header."""
 
-_SHORT_HEADER_BYTES = SHORT_HEADER.size
+_SHORT_HEADER_BYTES = _SHORT_HEADER.size
 _SEARCH_BYTES = 4096
 """One read while going from header to header: about what lies between two index entries."""
 
@@ -27,7 +27,7 @@ _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
 _LEGACY_MAGICS = (0, 1)
 _LEGACY_CRC_BYTES = 4
 
-_unpack_short_header = SHORT_HEADER.unpack_from
+_unpack_short_header = _SHORT_HEADER.unpack_from
 
 
 class NoBatchError(Exception):
@@ -96,16 +96,13 @@ def batch_holding(
     return position, length + LOG_OVERHEAD_BYTES, base_offset, last_offset
 
 
-def is_whole_batch(data: bytes, size: int, offset: int, last_offset: int) -> bool:
-    """Whether `size` bytes that begin with `data` begin with a whole batch that holds `offset` and
-    ends with `last_offset`."""
-    if len(data) < _SHORT_HEADER_BYTES:
+def begins_with_batch(data: bytes, base_offset: int) -> bool:
+    """Whether `data` begins with a whole batch of that base offset."""
+    if len(data) < HEADER_BYTES:
         return False
-    base_offset, length, magic, delta = _unpack_short_header(data, 0)
-    if base_offset > offset or base_offset + delta != last_offset or magic != MAGIC:
-        return False
-    is_whole: bool = _MINIMUM_LENGTH <= length <= size - LOG_OVERHEAD_BYTES
-    return is_whole
+    found, length, magic, _ = _unpack_short_header(data)
+    fits: bool = _MINIMUM_LENGTH <= length <= len(data) - LOG_OVERHEAD_BYTES
+    return fits and found == base_offset and magic == MAGIC
 
 
 def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:

@@ -6,10 +6,6 @@ How far records are replicated and who may read them is the partition's matter
 (`minikafka.replication`): the log knows no high watermark but the one it is told.
 
 The same class holds data, the coordinators' topics and the cluster metadata.
-
-Measured (CPython 3.11, 2-vCPU Xeon, page cache): append of a 16 KB batch 1.2 us (2.3 us with a
-producer id) and the write itself 10 us, of a 1 KB batch 0.8 and 2 us; read of a region 4 to 8 us; a
-clean open of a log of 234 MB 0.8 ms, its recovery after a kill 96 ms.
 """
 
 import weakref
@@ -38,7 +34,7 @@ class PartitionLog:
     `log_start_offset` is the first offset that a reader may ask for, `log_end_offset` the next to
     be given out; below `recovery_point` all is known to be durable.
 
-    `append`, `append_together`, `read` and `try_read` are those of its appender and its reader:
+    `append` and `read` are those of its appender and its reader:
     attributes, not methods, for a second call would be felt in every produce and fetch. `reader`
     answers more that changes nothing.
 
@@ -54,7 +50,6 @@ class PartitionLog:
         "_snapshots",
         "_unflushed",
         "append",
-        "append_together",
         "directory",
         "leader_epochs",
         "log_end_offset",
@@ -68,7 +63,6 @@ class PartitionLog:
         "recovery_point",
         "segments",
         "topic",
-        "try_read",
     )
 
     def __init__(
@@ -97,10 +91,8 @@ class PartitionLog:
             self, segments, self.leader_epochs, self.producers, self._snapshots, self._unflushed
         )
         self.append = self._appender.append
-        self.append_together = self._appender.append_together
         self.reader = LogReader(self, segments, self.leader_epochs, self._snapshots)
         self.read = self.reader.read
-        self.try_read = self.reader.try_read
         self.producers.earlier_batches = self.reader.earlier_batches
 
     @classmethod

@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from operator import attrgetter
 
-from minikafka.log.batches import SHORT_HEADER, is_whole_batch
+from minikafka.log.batches import begins_with_batch
 from minikafka.log.integrity import verified_aborted_transactions, verify_preexisting
 from minikafka.log.leader_epochs import LeaderEpochs
 from minikafka.log.log_state import LogState
@@ -16,10 +16,6 @@ from minikafka.log.segments import LogSegments
 from minikafka.log.transaction_index import AbortedTransaction
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
-from minikafka.settings.kinds import LONG_MAX
-
-_AT_ONCE_BYTES = 256 << 10
-"""More is not read while a request is served: it would be kept in memory until it is sent."""
 
 
 class LogRead:
@@ -106,58 +102,19 @@ class LogReader:
             self._verify(segment, position, position + size)
         return LogRead(segment.file.region(position, size), size)
 
-    def try_read(
-        self,
-        offset: int,
-        max_bytes: int,
-        max_offset: int,
-        min_bytes: int,
-        region_from: int = LONG_MAX,
-    ) -> bytes | FileRegion | None:
-        """What `read` would find, as bytes, by one system call; None where it takes more than that,
-        and where `read` finds nothing or raises an error.
+    def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:
+        """All that `read` would find, without a search, for who follows the end of the log.
 
-        From `region_from` bytes on, and for much, a region of which only the header has been read.
-
-        The header that `find` would look at comes with the rest. Measured by `fetch-64k` of the
-        benchmark, where that read, the region and its pins were a fifth of a fetch.
+        None unless `offset` is that of one of the last batches and all fits `max_bytes` (ADR 26).
         """
-        log = self._log
-        segments = self._segments
-        if offset == segments.last_append[0] and max_offset >= log.log_end_offset:
-            return _try_read_last_append(log, segments, max_bytes)
-        segment = segments.active
-        if offset < segment.base_offset:
-            segment = segments.at(offset)
-        if not log.log_start_offset <= offset < max_offset:
+        log, segments = self._log, self._segments
+        positions, active = segments.recent_positions, segments.active
+        start = positions.get(offset)
+        end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
+        if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
             return None
-        found = segment.index.find_whole_batches(offset - segment.base_offset, max_bytes)
-        if found is None:
-            return None
-        relative, position, whole = found
-        end = segment.size
-        if max_offset < log.log_end_offset:
-            end = segments.bytes_below(segment, max_offset)
-        if end > position + max_bytes:
-            end = (
-                whole
-                if whole > position and whole - position >= min_bytes
-                else position + max_bytes
-            )
-        size = end - position
-        if size <= 0:
-            return None
-        if size > _AT_ONCE_BYTES:
-            region_from = 0
-        file = segment.file
-        data = file.pread(size if size < region_from else SHORT_HEADER.size, position)
-        if not is_whole_batch(data, size, offset, segment.base_offset + relative):
-            return None
-        if position < segment.preexisting_bytes:
-            self._verify(segment, position, end)
-        if size >= region_from:
-            return file.region(position, size)
-        return data if len(data) == size else None
+        data = active.file.pread(end - start, start)
+        return data if len(data) == end - start and begins_with_batch(data, offset) else None
 
     def _bytes_below(self, segment: Segment, max_offset: int) -> int:
         """How far into the segment batches lie wholly below `max_offset`."""
@@ -231,17 +188,3 @@ def _without_cut_batch(segment: Segment, position: int, size: int, min_bytes: in
     beyond them, if the index tells its start and `min_bytes` remain."""
     whole = segment.index.start_of_cut_batch(position + size) - position
     return whole if whole >= min_bytes else size
-
-
-def _try_read_last_append(log: LogState, segments: LogSegments, max_bytes: int) -> bytes | None:
-    """The batch that was appended last, for whoever follows the end of the log.
-
-    Small ones have no entry in the index, and finding them costs more than reading them.
-    """
-    offset, position = segments.last_append
-    active = segments.active
-    size = active.size - position
-    if not 0 < size <= min(max_bytes, _AT_ONCE_BYTES) or offset < log.log_start_offset:
-        return None
-    data = active.file.pread(size, position)
-    return data if is_whole_batch(data, len(data), offset, log.log_end_offset - 1) else None

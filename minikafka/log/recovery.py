@@ -223,8 +223,9 @@ class SegmentRecovery:
         epochs, producers = self._loaded.leader_epochs, self._loaded.producers
         if self._epoch > epochs.latest:
             epochs.assign(self._epoch, header.base_offset)
-        extent = self._end_offset - 1, header.max_timestamp, len(batch)
-        segment.batches_appended([extent], self._index_interval_bytes)
+        segment.batch_appended(
+            self._end_offset - 1, header.max_timestamp, len(batch), self._index_interval_bytes
+        )
         if header.producer_id < 0:
             return
         completed = producers.update(header, header.base_offset, read_marker(header, batch))

@@ -5,14 +5,14 @@ A sealed segment is its files: its indexes are loaded when somebody looks and ma
 """
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from minikafka.log.batches import NoBatchError, batch_holding, find_batch, walk_headers
 from minikafka.log.errors import CorruptLogError
 from minikafka.log.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.log.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, SegmentFiles
 from minikafka.log.transaction_index import TransactionIndex
-from minikafka.records.batch import NO_TIMESTAMP, BatchHeader, Extent
+from minikafka.records.batch import NO_TIMESTAMP, BatchHeader
 from minikafka.runtime.disk import DataFile, Disk
 
 _LOG = logging.getLogger("minikafka.log")
@@ -188,7 +188,7 @@ class Segment:
                 self.size = position
                 if is_expressible(self, header):
                     extent = header.last_offset, header.max_timestamp, header.size_bytes
-                    self.batches_appended([extent], DEFAULT_INDEX_INTERVAL_BYTES)
+                    self.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
         finally:
             self.size = size
         assert self._index is not None
@@ -218,34 +218,30 @@ class Segment:
 
     # -- writing ----------------------------------------------------------------------------------
 
-    def batches_appended(self, extents: Sequence[Extent], interval: int) -> None:
-        """Take batches, just written at the end, into size, timestamps and indexes.
+    def batch_appended(self, last_offset: int, timestamp: int, size: int, interval: int) -> None:
+        """Take a batch, just written at the end, into size, timestamps and indexes.
 
-        Order as in Kafka: the largest timestamp first, then an index entry for a batch if more
-        than `interval` bytes were appended since the last one.
+        Order as in Kafka: the largest timestamp first, then an index entry if more than `interval`
+        bytes were appended since the last one.
         """
         if not self.size:
-            _, self.first_timestamp, _ = extents[0]
+            self.first_timestamp = timestamp
             if self._index is None or self._time_index is None:
-                self.reset_indexes(self.first_timestamp)  # not before: thousands of logs stay empty
+                self.reset_indexes(timestamp)  # not before: thousands of logs stay empty
         index, time_index = self._index, self._time_index
         if index is None or time_index is None:
             index, time_index = self.index, self.time_index
-        position, largest, indexed = self.size, self.largest, None
-        due_behind = position - self.bytes_since_index_entry + interval
-        for last_offset, max_timestamp, size in extents:
-            if max_timestamp > largest.timestamp:
-                largest = self.largest = TimeEntry(max_timestamp, last_offset)
-            if position > due_behind:
-                due_behind = position + interval
-                index.add(last_offset - self.base_offset, position)
-                if largest is not indexed:
-                    time_index.add(largest.timestamp, largest.offset - self.base_offset)
-                    indexed = largest
-            position += size
-        if indexed and len(index.offsets) >= self.index_entries_max:
-            self.last_offset_limit = self.base_offset + index.offsets[-1]
-        self.size, self.bytes_since_index_entry = position, position - due_behind + interval
+        largest = self.largest
+        if timestamp > largest.timestamp:
+            largest = self.largest = TimeEntry(timestamp, last_offset)
+        if self.bytes_since_index_entry > interval:
+            self.bytes_since_index_entry = 0
+            index.add(last_offset - self.base_offset, self.size)
+            time_index.add(largest.timestamp, largest.offset - self.base_offset)
+            if len(index.offsets) >= self.index_entries_max:
+                self.last_offset_limit = last_offset
+        self.size += size
+        self.bytes_since_index_entry += size
         self.indexes_written = False
 
     def truncate(self, offset: int) -> int:

@@ -7,7 +7,7 @@ the byte stream into frames and hands each to `serve(exchange, frame)`; the `Exc
 request's place in the `ResponseQueue`, which keeps the answers in the order of the requests;
 `response_sender` sends them; `mute_state` says why nothing may be served or read now. Answers are
 buffers and regions of files; how regions travel is decided in `region_sender` (read and write, or
-sendfile) and in `pipe_sender` (small answers, at once).
+sendfile). `listeners` makes a server from a node's settings.
 
 | what is to come | its place |
 |---|---|

@@ -1,7 +1,6 @@
 """A client's connection as others see it: its own parts, and whoever serves its requests."""
 
 import logging
-from collections.abc import Callable
 from typing import Protocol
 
 from minikafka.network.mute_state import MUTED
@@ -10,15 +9,11 @@ from minikafka.network.mute_state import MUTED
 class ClientConnection(Protocol):
     """What `Connection` offers to those that it must not import.
 
-    `listener` is the name of the listener, `peer` the client's (host, port). From `min_piped_bytes`
-    on, a region of a file is worth more here than its bytes, see `pipe_sender`.
+    `listener` is the name of the listener, `peer` the client's (host, port).
     """
 
     listener: str
     peer: tuple[str, int]
-    min_piped_bytes: int
-    on_lost: Callable[[], None] | None
-    """Ends what a handler keeps for this connection."""
 
     @property
     def local(self) -> tuple[str, int]:

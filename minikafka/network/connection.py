@@ -25,8 +25,6 @@ from minikafka.network.mute_state import (
     WRITE_PAUSED,
     MuteState,
 )
-from minikafka.network.pipe_sender import NEVER, PipeSender
-from minikafka.network.plain_socket import plain_socket_fd
 from minikafka.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.network.response_sender import ResponseSender
 
@@ -35,8 +33,6 @@ logger = logging.getLogger(__name__)
 
 class ConnectionServer(RequestServer, Protocol):
     """The server that has accepted a connection, as the connection sees it."""
-
-    pipe: PipeSender
 
     def admit(self, connection: "Connection") -> str | None:
         """Take the connection in, or the reason for not doing so."""
@@ -59,9 +55,7 @@ class Connection(asyncio.BufferedProtocol):
         "buffer_updated",
         "get_buffer",
         "listener",
-        "min_piped_bytes",
         "mute_state",
-        "on_lost",
         "peer",
         "quiet_since",
         "receiver",
@@ -77,12 +71,10 @@ class Connection(asyncio.BufferedProtocol):
     def __init__(self, server: ConnectionServer, listener: str) -> None:
         self.listener = listener
         self.peer: tuple[str, int] = ("?", 0)
-        self.min_piped_bytes = NEVER
-        self.on_lost: Callable[[], None] | None = None
         self.quiet_since = 0.0
         self._server = server
         self.mute_state = MuteState()
-        self.sender = ResponseSender(self, self.mute_state, server.pipe, server.limits.send_path)
+        self.sender = ResponseSender(self, self.mute_state, server.limits.send_path)
         self.responses = ResponseQueue(self, self.mute_state, self.sender)
         self.receiver = RequestReceiver(server, self.responses)
         self.get_buffer = self.receiver.get_buffer
@@ -101,30 +93,23 @@ class Connection(asyncio.BufferedProtocol):
         if refusal:
             self.abort(refusal, logging.WARNING)
             return
-        self.sender.use(self._transport)
-        self.receiver.socket_fd = plain_socket_fd(transport)
+        self.sender.transport = self._transport
         limits = self._server.limits
         _set_socket_options(transport, limits.send_buffer_bytes, limits.receive_buffer_bytes)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Called once, whoever closed the connection."""
         self.mute_state.reasons |= CLOSED
-        self._server.request_channel.flush()
-        self.min_piped_bytes = NEVER
         self.receiver.drop()
         self._server.forget(self)
         self.sender.close()
         self.responses.lose_all()
-        if self.on_lost is not None:
-            self.on_lost()
-            self.on_lost = None
         # The parts know their connection. Without them it is gone with its last request, and need
         # not wait for the garbage collector.
         del self.get_buffer, self.buffer_updated, self.receiver, self.responses, self.sender
 
     def eof_received(self) -> None:
         """The peer is through. As in Kafka, what it still waits for is not sent to it."""
-        self._server.request_channel.flush()
         self.sender.flush()
         self._end()
 
@@ -194,7 +179,6 @@ class Connection(asyncio.BufferedProtocol):
 
     def drain(self) -> None:
         """Start no further request; close when those in progress are answered."""
-        self._server.request_channel.flush()
         self.mute(DRAINING)
         self._close_if_drained()
 

@@ -4,11 +4,10 @@ An `Exchange` is one request and its answer: a place in the `ResponseQueue` of i
 """
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from minikafka.network.client_connection import ClientConnection
-from minikafka.network.memory_pool import PREFIX_BYTES
 from minikafka.network.mute_state import CLOSED, MuteState
 from minikafka.network.region_sender import Part, release_regions
 from minikafka.network.response_sender import ResponseSender
@@ -24,21 +23,11 @@ DONE: Final = 3  # answered and handed to the transport, or the connection is go
 
 Serve = Callable[["Exchange", memoryview], None]
 """What `Server` hands each request to."""
-Answer = bytes | Callable[["Exchange"], None]
-"""A small response with its size prefix, or what completes the request's exchange."""
-ServeBurst = Callable[[Sequence[memoryview]], Sequence[Answer]]
-"""Serves as many of the first frames as it returns answers: only Produce requests, which may pass
-each other. The frames are valid during the call."""
 
 
 def is_produce(frame: memoryview) -> bool:
     """Whether the request's API key is that of Produce."""
     return len(frame) >= 2 and frame[0] == 0 == frame[1]
-
-
-def serve_none(frames: Sequence[memoryview]) -> Sequence[Answer]:
-    """The `ServeBurst` of a server whose requests all go to `serve`."""
-    return ()
 
 
 class ResponseQueue(list["Exchange"]):
@@ -49,10 +38,6 @@ class ResponseQueue(list["Exchange"]):
     """
 
     __slots__ = ("connection", "mute_state", "sender")
-
-    # It stands for its connection, whatever is in it.
-    __eq__ = object.__eq__
-    __hash__ = object.__hash__  # type: ignore[assignment]
 
     def __init__(
         self, connection: ClientConnection, mute_state: MuteState, sender: ResponseSender
@@ -73,17 +58,6 @@ class ResponseQueue(list["Exchange"]):
             self.fail(error)
         if exchange.state < READY and not is_queued:
             self.append(exchange)
-
-    def add_answers(self, answers: Iterable[Answer]) -> None:
-        """Take the answers to the connection's next requests, which were served in a burst."""
-        collected = None if self or self.mute_state.reasons else self.sender.collected
-        for answer in answers:
-            if type(answer) is bytes and collected is not None:
-                collected.append(answer)
-            else:
-                collected = None
-                self.append(exchange := Exchange(self))
-                complete_exchange(exchange, answer)
 
     def fail(self, error: Exception) -> None:
         """A frame was refused or its service failed: the connection goes, and nothing else does."""
@@ -217,11 +191,3 @@ class Exchange:
             release_regions(self._parts)
         elif state != DONE and self._on_closed is not None:
             self._on_closed()
-
-
-def complete_exchange(exchange: Exchange, answer: Answer) -> None:
-    """Send the answer, or leave the exchange to it."""
-    if isinstance(answer, bytes):
-        exchange.answer((answer[PREFIX_BYTES:],))
-    else:
-        answer(exchange)

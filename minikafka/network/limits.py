@@ -3,10 +3,12 @@
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
-SendPath = Literal["auto", "write", "sendfile", "pipe"]
+SendPath = Literal["auto", "write", "sendfile"]
 
 UNLIMITED = 2**31 - 1
 OS_DEFAULT = -1
+LISTEN_BACKLOG = 4096
+"""As many as Linux allows by default. A client beyond it waits a second for its next SYN."""
 
 
 class ListenerLimits(NamedTuple):
@@ -24,8 +26,7 @@ class NetworkLimits:
       (at least `request_max_bytes`; 256 MiB here where Kafka has no bound).
     - `idle_ms`: `connections.max.idle.ms`.
     - `send_path`: how regions of files are sent; "auto" chooses by the size of the answer, see
-      `region_sender`. "sendfile" and "pipe" (for answers that fit one) are "write" where the
-      transport or the file does not allow it.
+      `region_sender`. "sendfile" is "write" where the transport or the file does not allow it.
     - `max_connections`, `max_connection_creation_rate`, `max_connections_per_ip`,
       `max_connections_per_ip_overrides`: the Kafka settings of these names, see
       `connection_quotas`. `listeners` has the first two for those that have their own.
@@ -51,7 +52,7 @@ class NetworkLimits:
         max_connections_per_ip_overrides: Mapping[str, int] | None = None,
         send_buffer_bytes: int = OS_DEFAULT,
         receive_buffer_bytes: int = OS_DEFAULT,
-        listen_backlog: int = 1024,
+        listen_backlog: int = LISTEN_BACKLOG,
         produces_in_flight_max: int = 64,
         listeners: Mapping[str, ListenerLimits] | None = None,
         inter_broker_listener: str | None = None,

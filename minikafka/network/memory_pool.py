@@ -8,9 +8,7 @@ A frame that does not gets a `RequestBuffer` of its own, and its size as announc
   kernel gives pages when they are touched, so that bytes never move once they are in place, and an
   announced 100 MiB costs what has arrived. (`bytearray(n)` touches all its pages at once.)
 - Reading goes on within what was *granted*: at first 64 KiB, then four times what has arrived.
-- Used mappings are kept as spares while small: a producer of 1 MB batches finds its pages mapped.
-- After a large frame the next is read to a spare from its first byte on: it is probably like it,
-  and in place at once. If it is not, the spare has been one more scratch.
+- Some used mappings are kept as spares: a producer of large requests finds its pages mapped.
 
 **The budget.** All request buffers together stay under `capacity`. `capacity` less one request of
 maximal size is common to all. Whoever needs more than is left waits in line, with its reading
@@ -38,8 +36,8 @@ _NARROW_BYTES: Final = 4 << 10
 _SMALL_BYTES: Final = 32 << 10
 _FIRST_GRANT_BYTES: Final = 64 << 10
 _GROWTH: Final = 4
-_SPARE_BYTES_EACH: Final = 2 << 20
-_SPARE_BYTES_ALL: Final = 8 << 20
+_SPARE_BYTES_EACH: Final = 16 << 20
+_SPARE_BYTES_ALL: Final = 32 << 20
 
 
 class MemoryOwner(Protocol):
@@ -58,11 +56,9 @@ class RequestBuffer:
 
     __slots__ = ("charged", "filled", "granted", "mapping", "size", "view")
 
-    def __init__(
-        self, memory: "bytearray | mmap.mmap", size: int, filled: int, start: int = 0
-    ) -> None:
+    def __init__(self, memory: "bytearray | mmap.mmap", size: int, filled: int) -> None:
         self.mapping = memory if isinstance(memory, mmap.mmap) else None
-        self.view = memoryview(memory)[start : start + size]
+        self.view = memoryview(memory)[:size]
         self.size = size
         self.filled = filled
         self.granted = filled
@@ -94,7 +90,6 @@ class MemoryPool:
         self.whole = memoryview(_anonymous_mapping(SCRATCH_BYTES))
         self._narrow = self.whole[:_NARROW_BYTES]
         self.scratch = self.whole
-        self.expected = self.whole
         self.capacity = max(budget_bytes, request_max_bytes)
         self._request_max_bytes = request_max_bytes
         self._common_bytes = self.capacity - request_max_bytes
@@ -123,33 +118,13 @@ class MemoryPool:
                 buffer.granted = buffer.charged = size
                 buffer.view[:filled] = head
                 return buffer
-        elif (in_spare := self._allocate_in_spare(size, filled, 0)) is not None:
+        elif (in_spare := self._allocate_in_spare(size, filled)) is not None:
             in_spare.view[:filled] = head
             return in_spare
         self.charge(filled)
         buffer = RequestBuffer(_anonymous_mapping(size), size, filled)
         buffer.view[:filled] = head
         return buffer
-
-    def expect_large(self, size: int) -> memoryview:
-        """Where to read when the next frame may be a large one of `size` bytes, as the last was."""
-        spares, size = self._spares, size + PREFIX_BYTES
-        if not spares or self._waiting or len(spares[-1]) < size:
-            self.expected = self.whole
-            return self.scratch
-        self.expected = memoryview(spares[-1])[:size]
-        return self.expected
-
-    def allocate_expected(self, arrived: int) -> RequestBuffer | None:
-        """The buffer of the frame that `expected` has the beginning of, or all, and nothing else;
-        None if the `arrived` bytes in it are to be served and moved like those in the scratch."""
-        if self.expected is self.whole or arrived < PREFIX_BYTES:
-            return None
-        (size,) = unpack_size(self.expected)
-        filled = arrived - PREFIX_BYTES
-        if not max(filled, _SMALL_BYTES) <= size <= self._request_max_bytes:
-            return None
-        return self._allocate_in_spare(size, filled, PREFIX_BYTES)
 
     def grow(self, owner: MemoryOwner, buffer: RequestBuffer) -> bool:
         """Grant the buffer more, or put the owner in line (False; `memory_granted` will tell)."""
@@ -200,7 +175,6 @@ class MemoryPool:
     def drop_spares(self) -> None:
         """Give the spare mappings back to the operating system."""
         self._spares.clear()
-        self.expected = self.whole
         self._spare_bytes = 0
 
     def _try_common(self, size: int) -> bool:
@@ -224,15 +198,15 @@ class MemoryPool:
             self.charge(size)
             owner.memory_granted(size)
 
-    def _allocate_in_spare(self, size: int, filled: int, start: int) -> RequestBuffer | None:
-        """A buffer, granted in whole, from `start` on in the last spare, if there is one for it."""
+    def _allocate_in_spare(self, size: int, filled: int) -> RequestBuffer | None:
+        """A buffer, granted in whole, in the last spare, if there is one for it."""
         spares = self._spares
         if not spares or self._waiting:
             return None
         mapping = spares.pop()
         self._spare_bytes -= len(mapping)
-        if len(mapping) >= start + size and self._try_common(len(mapping)):
-            buffer = RequestBuffer(mapping, size, filled, start)
+        if len(mapping) >= size and self._try_common(len(mapping)):
+            buffer = RequestBuffer(mapping, size, filled)
             buffer.granted = size
             buffer.charged = len(mapping)
             return buffer

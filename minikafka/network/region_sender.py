@@ -1,4 +1,4 @@
-"""How regions of files reach a peer: the `send_region` seam. (Its third path: `pipe_sender`.)
+"""How regions of files reach a peer: the `send_region` seam.
 
 `WriteSender` reads a piece of a file and writes it: the only way where a file has no descriptor
 (simulation) or the transport encrypts. `SendfileSender` lets the kernel send from the page cache,
@@ -30,7 +30,6 @@ from contextlib import suppress
 from typing import Final, Protocol
 
 from minikafka.network.limits import SendPath
-from minikafka.network.plain_socket import has_plain_socket
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
 
@@ -40,13 +39,13 @@ so this, and asyncio's copy of it, is what a consumer costs that does not drain.
 
 _SENDFILE_FROM_BYTES: Final = 256 << 10
 
-TURN_BYTES: Final = 2 << 20
+_TURN_BYTES: Final = 2 << 20
 """Sent for one connection before the others get their turn."""
 
 _JOIN_BELOW_BYTES: Final = 32 << 10
 """Pieces below are joined: one copy of them is cheaper than one more write."""
 
-REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.ESPIPE)
+_REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.ESPIPE)
 
 _MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 
@@ -107,7 +106,7 @@ class WriteSender:
         small_bytes = 0
         turn_bytes = 0
         while parts and not self._is_paused():
-            if turn_bytes >= TURN_BYTES:
+            if turn_bytes >= _TURN_BYTES:
                 self._again()
                 break
             data = self._next_piece()
@@ -165,12 +164,11 @@ class SendfileSender:
         duplicate: socket.socket,
         parts: Iterable[Part],
         again: Callable[[], None],
-        position: int = 0,
     ) -> None:
         self.parts: deque[Part] = deque(parts)
         self._transport = transport
         self._again = again
-        self.position = position
+        self.position = 0
         self._watching = False
         self._socket = duplicate
 
@@ -181,7 +179,7 @@ class SendfileSender:
             return False
         turn_bytes = 0
         with suppress(BlockingIOError):
-            while self.parts and turn_bytes < TURN_BYTES:
+            while self.parts and turn_bytes < _TURN_BYTES:
                 offered, sent = self._send_some()
                 if sent < offered:
                     # Full. The peer may have made a little room by now, but each little piece wakes
@@ -198,7 +196,7 @@ class SendfileSender:
         part = self.parts[0]
         if isinstance(part, FileRegion):
             size = part.size
-            offered = min(size - self.position, TURN_BYTES)
+            offered = min(size - self.position, _TURN_BYTES)
             sent = self._send_region(part, offered)
         else:
             size = len(part)
@@ -224,7 +222,7 @@ class SendfileSender:
         try:
             sent = os.sendfile(self._socket.fileno(), fd, start, size)
         except OSError as error:
-            if error.errno in REFUSALS:
+            if error.errno in _REFUSALS:
                 raise SendfileRefusedError(str(error)) from error
             raise
         if sent == 0:
@@ -246,18 +244,6 @@ class SendfileSender:
         self.parts.clear()
 
 
-def try_sendfile(sock: socket.socket, head: bytes, region: FileRegion) -> int:
-    """How many bytes of both the socket takes now. A `SendfileSender` meets any error again."""
-    sent = 0
-    try:
-        sent = sock.send(head, _MSG_MORE)
-        if sent == len(head) and region.intact and (fd := region.file.fileno()) is not None:
-            sent += os.sendfile(sock.fileno(), fd, region.position, region.size)
-    except OSError:
-        return sent
-    return sent
-
-
 def should_sendfile(
     path: SendPath, size: int, transport: asyncio.WriteTransport, parts: Iterable[Part]
 ) -> bool:
@@ -266,7 +252,8 @@ def should_sendfile(
     return (
         (path == "sendfile" or (path == "auto" and size >= _SENDFILE_FROM_BYTES))
         and hasattr(os, "sendfile")
-        and has_plain_socket(transport)
+        and transport.get_extra_info("socket") is not None  # not in simulation and test kit
+        and transport.get_extra_info("sslcontext") is None
         and all(p.file.fileno() is not None for p in parts if isinstance(p, FileRegion))
     )
 

@@ -10,28 +10,25 @@ is, too, while the connection's `MuteState` has a reason.
 import asyncio
 from typing import Protocol
 
-from minikafka.network.exchange import WAITING, ResponseQueue, is_produce
+from minikafka.network.exchange import WAITING, ResponseQueue, Serve, is_produce
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import (
     PREFIX_BYTES,
-    SCRATCH_BYTES,
     MemoryPool,
     RequestBuffer,
     unpack_size,
 )
 from minikafka.network.mute_state import CLOSED, OUT_OF_MEMORY
-from minikafka.network.plain_socket import read_available
-from minikafka.network.request_channel import MAX_QUEUED_BYTES, RequestChannel, RequestHandlers
 from minikafka.protocol.errors import ProtocolError
 
 
-class RequestServer(RequestHandlers, Protocol):
+class RequestServer(Protocol):
     """What all connections of a server share, as far as receiving goes; read when needed."""
 
     loop: asyncio.AbstractEventLoop
     limits: NetworkLimits
     memory: MemoryPool
-    request_channel: RequestChannel
+    serve: Serve
 
     def memory_is_short(self) -> None:
         """Somebody has begun to wait for request memory."""
@@ -43,12 +40,11 @@ class RequestReceiver:
 
     Bytes that are not served yet are in at most one of: `_prefix`, 1-3 bytes of a size prefix;
     `_buffer`, a frame in its own buffer; `_waiting`, whole frames that must wait. `active` is set
-    whenever bytes have come in. `socket_fd` is the connection's `plain_socket_fd`.
+    whenever bytes have come in.
     """
 
     __slots__ = (
         "_buffer",
-        "_last_large_bytes",
         "_memory",
         "_prefix",
         "_queue",
@@ -56,7 +52,6 @@ class RequestReceiver:
         "_server",
         "_waiting",
         "active",
-        "socket_fd",
     )
 
     def __init__(self, server: RequestServer, queue: ResponseQueue) -> None:
@@ -66,10 +61,8 @@ class RequestReceiver:
         self._prefix = b""
         self._buffer: RequestBuffer | None = None
         self._waiting: memoryview | None = None
-        self._last_large_bytes = 0  # size of the last frame, if that was large
         self._resuming = False
         self.active = True
-        self.socket_fd = -1
 
     @property
     def buffer_bytes(self) -> int:
@@ -86,8 +79,6 @@ class RequestReceiver:
             size = len(prefix)
             self._memory.whole[:size] = prefix
             return self._memory.scratch[size:]
-        if self._last_large_bytes:
-            return self._memory.expect_large(self._last_large_bytes)
         return self._memory.scratch
 
     def buffer_updated(self, nbytes: int) -> None:
@@ -104,46 +95,14 @@ class RequestReceiver:
         if self._prefix:
             nbytes += len(self._prefix)
             self._prefix = b""
-        data = self._memory.whole
-        if self._last_large_bytes:
-            data = self._memory.expected
-            if self._take_large(data, nbytes):
-                return
-        queue, channel = self._queue, self._server.request_channel
-        if queue in channel.queued:
-            channel.flush()
-        size = nbytes - PREFIX_BYTES
-        if (
-            0 < size <= MAX_QUEUED_BYTES
-            and size == unpack_size(data)[0] <= self._server.limits.request_max_bytes
-            and not (queue or queue.mute_state.reasons)
-        ):  # the usual read: one whole request, whose turn it is
-            frame = data[PREFIX_BYTES:nbytes]
-            if not channel.offer(queue, frame):
-                queue.serve(self._server.serve, frame)
-            return
-        if rest := self._serve_frames(data, nbytes):
+        if rest := self._serve_frames(self._memory.whole, nbytes):
             self._keep(rest)
-
-    def _take_large(self, data: memoryview, end: int) -> bool:
-        """Deal with the read after a large frame, unless it holds more than one or a small one."""
-        queue, size = self._queue, self._last_large_bytes
-        is_whole = end == PREFIX_BYTES + size and unpack_size(data)[0] == size
-        if is_whole and not (queue or queue.mute_state.reasons):
-            self._serve_frames(data, end)  # at once, so it needs no buffer of its own
-            return True
-        self._last_large_bytes = 0
-        buffer = self._buffer = self._memory.allocate_expected(end)
-        if buffer is not None and buffer.filled == buffer.size:
-            self._serve_buffer(buffer)
-        return buffer is not None
 
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
         """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
         server, queue = self._server, self._queue
         limit = server.limits.request_max_bytes
         position = 0
-        may_be_burst = True
         queue.sender.collected = []
         while end - position >= PREFIX_BYTES:
             (size,) = unpack_size(data, position)
@@ -156,52 +115,10 @@ class RequestReceiver:
             frame = data[position + PREFIX_BYTES : stop]
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
-            if may_be_burst and (stop < end or size > SCRATCH_BYTES) and is_produce(frame):
-                served_to, end = self._serve_burst(data, position, end)
-                may_be_burst, position = served_to > position, served_to
-            else:
-                position = stop
-                queue.serve(server.serve, frame)
+            position = stop
+            queue.serve(server.serve, frame)
         queue.sender.uncork()
         return data[position:end]
-
-    def _serve_burst(self, data: memoryview, start: int, end: int) -> tuple[int, int]:
-        """Serve pipelined produces from `start` on together: (position behind them, new end)."""
-        queue, limits = self._queue, self._server.limits
-        limit, room = limits.request_max_bytes, limits.produces_in_flight_max - len(queue)
-        frames, position, stop = [], start, start
-        while room > 0 and (at := position + PREFIX_BYTES) < end:
-            (size,) = unpack_size(data, position)
-            if size <= 0 or size > limit:
-                break
-            if (stop := at + size) > end and stop > (end := self._read_on(data, end, stop)):
-                break
-            frames.append(data[at:stop])
-            position = stop
-            room -= 1
-        try:
-            answers = self._server.serve_burst(frames)
-            queue.add_answers(answers)
-        except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
-            queue.fail(error)
-            return end, end
-        if stop > end:
-            end = self._read_on(data, end, stop)
-        while len(frames) > len(answers):
-            position -= PREFIX_BYTES + len(frames.pop())
-        return position, end
-
-    def _read_on(self, data: memoryview, end: int, frame_end: int) -> int:
-        """Look for the rest of a frame that the read has cut; returns the new end.
-
-        Mostly it has arrived by now, and the frame needs no buffer and no writes of its own.
-        """
-        state = self._queue.mute_state
-        if data is not self._memory.scratch or frame_end > len(data) or state.reasons:
-            return end
-        if self.socket_fd < 0 or state.transport.is_closing():
-            return end
-        return end + read_available(self.socket_fd, data[end:])
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
         """Serve the frame that is whole in its own buffer, or keep it if it is not its turn."""
@@ -211,7 +128,6 @@ class RequestReceiver:
             return
         self._buffer = None
         self._queue.mute_state.frame_waits = False
-        self._last_large_bytes = buffer.size if buffer.size > SCRATCH_BYTES else 0
         queue.serve(self._server.serve, buffer.view)
         self._memory.free(self, buffer)
 

@@ -1,12 +1,10 @@
 """The sending half of a connection: answers to the transport, by the cheapest way (NetworkSend).
 
 Answers given while the frames of one read are served are joined into one write. Answers
-with regions of files are read and written at once when small, or go through a pipe (`pipe_sender`);
-large ones go to a region sender (`region_sender`) unless one sendfile takes all, and while that is
-at work everything queues behind it.
+with regions of files are read and written at once when small; large ones go to a region sender
+(`region_sender`), and while that is at work everything queues behind it.
 
-TLS: the transport encrypts. What cannot be done with an encrypted one (a pipe, sendfile) is decided
-in `min_piped_bytes` and `should_sendfile`.
+TLS: the transport encrypts, so `should_sendfile` says no.
 """
 
 import asyncio
@@ -19,16 +17,7 @@ from typing import Final
 from minikafka.network.client_connection import ClientConnection
 from minikafka.network.limits import SendPath
 from minikafka.network.mute_state import CLOSED, SENDING, WRITE_PAUSED, MuteState
-from minikafka.network.pipe_sender import (
-    MAX_PIPED_BYTES,
-    NEVER,
-    PipeRefusedError,
-    PipeSender,
-    min_piped_bytes,
-)
-from minikafka.network.plain_socket import plain_socket_fd
 from minikafka.network.region_sender import (
-    TURN_BYTES,
     Part,
     RegionLostError,
     RegionSender,
@@ -38,7 +27,6 @@ from minikafka.network.region_sender import (
     read_region,
     release_regions,
     should_sendfile,
-    try_sendfile,
 )
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
@@ -54,10 +42,7 @@ _UNJOINED_FROM_BYTES: Final = 32 << 10
 """Answers from here on are written by themselves: copying them costs more than a write."""
 
 _AT_ONCE_BYTES: Final = 128 << 10
-"""Answers with regions up to this size need no sender: they are read and written in one go.
-
-64 KiB fetches, one run each on a loaded machine: 84 -> 73 µs of CPU, 49 -> 40 of it in user mode.
-"""
+"""Answers with regions up to this size need no sender: they are read and written in one go."""
 
 
 class ResponseSender:
@@ -72,62 +57,45 @@ class ResponseSender:
         "_connection",
         "_duplicate",
         "_mute_state",
-        "_pipe",
         "_region_sender",
         "_send_path",
-        "_socket_fd",
-        "_transport",
         "active",
         "collected",
+        "transport",
     )
 
-    _transport: asyncio.Transport
+    transport: asyncio.Transport
 
     def __init__(
         self,
         connection: ClientConnection,
         mute_state: MuteState,
-        pipe: PipeSender,
         send_path: SendPath,
     ) -> None:
         self._connection = connection
         self._mute_state = mute_state
-        self._pipe = pipe
         self._send_path = send_path
-        self._socket_fd = -1
         self._duplicate: socket | None = None
         self._region_sender: RegionSender | None = None
         self.active = False
         self.collected: list[Buffer] | None = None
         self._collected_bytes = 0
 
-    def use(self, transport: asyncio.Transport) -> None:
-        """The connection is there: see what its transport allows."""
-        self._transport = transport
-        self._connection.min_piped_bytes = min_piped_bytes(self._send_path, transport)
-        if self._connection.min_piped_bytes < NEVER:
-            self._socket_fd = plain_socket_fd(transport)
-
     def send(self, parts: Sequence[Part]) -> None:
         """Send an answer whose turn it is; one without parts is none."""
-        if len(parts) == 1 and type(parts[0]) is bytes:
-            size = len(parts[0])
-        elif 1 < len(parts) < 4 and type(parts[1]) is FileRegion and self._send_region(*parts):  # type: ignore[arg-type]
+        if not parts:
             return
-        elif FileRegion in map(type, parts):
+        if FileRegion in map(type, parts):
             self._send_regions(parts)
             return
-        elif parts:
-            size = sum(map(len, parts))  # type: ignore[arg-type]  # none is a region
-        else:
-            return
+        size = sum(map(len, parts))  # type: ignore[arg-type]  # none is a region
         if self._region_sender is not None:
             self._region_sender.parts.extend((_pack_size(size), *parts))
         elif size >= _UNJOINED_FROM_BYTES:
             if self.collected:
                 self.flush()
             # One system call for all of them, and no copy.
-            self._transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
+            self.transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
         elif (collected := self.collected) is not None:
             collected.append(_pack_size(size))
             collected += parts  # type: ignore[arg-type]
@@ -135,7 +103,7 @@ class ResponseSender:
             if self._collected_bytes >= _JOINED_MAX_BYTES:
                 self.flush()
         else:
-            self._transport.write(b"".join((_pack_size(size), *parts)))  # type: ignore[arg-type]
+            self.transport.write(b"".join((_pack_size(size), *parts)))  # type: ignore[arg-type]
 
     def flush(self) -> None:
         """Hand the collected answers to the transport, and go on collecting."""
@@ -146,72 +114,8 @@ class ResponseSender:
     def uncork(self) -> None:
         """Hand the collected answers to the transport, and collect no more."""
         collected, self.collected, self._collected_bytes = self.collected, None, 0
-        if collected and not self._transport.is_closing():
-            self._transport.write(b"".join(collected))
-
-    def _send_region(self, head: Part, region: FileRegion, tail: Part = b"") -> bool:
-        """Send one region without a sender; False, with nothing sent, where that cannot be done."""
-        if (
-            region.size < self._connection.min_piped_bytes
-            or self._region_sender is not None
-            or type(head) is not bytes
-            or type(tail) is not bytes
-        ):
-            return False
-        size = len(head) + region.size + len(tail)
-        if size > MAX_PIPED_BYTES:
-            return self._sendfile_at_once(_pack_size(size) + head, region, tail)
-        if self.collected:
-            self.flush()
-        transport = self._transport
-        if transport.is_closing():
-            return False
-        if transport.get_write_buffer_size():
-            # This consumer asks faster than it reads. From now on its next request waits until the
-            # transport is empty, so that the pipe can be used: a tenth less CPU at 64 KiB.
-            transport.set_write_buffer_limits(high=0)
-            return False
-        try:
-            rest = self._pipe.send(self._socket_fd, _pack_size(size) + head, region, tail)
-        except PipeRefusedError as error:
-            logger.warning("%s:%d: no pipe, reading instead: %s", *self._connection.peer, error)
-            self._connection.min_piped_bytes = NEVER
-            return False
-        except (RegionLostError, OSError) as error:
-            self._connection.abort(str(error))
-        else:
-            if rest:
-                transport.write(rest)
-        region.release()
-        return True
-
-    def _sendfile_at_once(self, head: bytes, region: FileRegion, tail: bytes) -> bool:
-        """For a consumer that keeps up, once a `SendfileSender` has worked for it."""
-        duplicate, transport, collected = self._duplicate, self._transport, self.collected
-        if (
-            duplicate is None
-            or self._send_path != "auto"
-            or region.size > TURN_BYTES
-            or region.file.fileno() is None
-            or transport.get_write_buffer_size()
-            or transport.is_closing()
-        ):
-            return False
-        if collected:
-            head = b"".join((*collected, head))
-            collected.clear()
-        sent = try_sendfile(duplicate, head, region)
-        if sent < len(head) + region.size:
-            parts = (head, region, tail) if sent < len(head) else (region, tail)
-            position = sent if sent < len(head) else sent - len(head)
-            self._start(SendfileSender(transport, duplicate, parts, self.pump, position))
-            return True
-        region.release()
-        if collected is None:
-            transport.write(tail)
-        else:
-            collected.append(tail)  # it shares a packet with the next answer
-        return True
+        if collected and not self.transport.is_closing():
+            self.transport.write(b"".join(collected))
 
     def _send_regions(self, parts: Sequence[Part]) -> None:
         size = sum([part.size if isinstance(part, FileRegion) else len(part) for part in parts])
@@ -229,7 +133,7 @@ class ResponseSender:
             self._send_at_once(framed)
             return
         self.flush()
-        transport = self._transport
+        transport = self.transport
         sender: RegionSender | None = None
         if should_sendfile(self._send_path, size, transport, parts):
             try:
@@ -258,7 +162,7 @@ class ResponseSender:
             return
         finally:
             release_regions(parts)
-        self._transport.writelines(data)
+        self.transport.writelines(data)
 
     def pump(self) -> None:
         """Go on with an answer that a region sender is at work on, if there is one."""
@@ -275,7 +179,7 @@ class ResponseSender:
             rest, position = sender.take_rest()
             sender.close()
             self._region_sender = WriteSender(
-                self._transport, rest, self._is_write_paused, self._pump_soon, position
+                self.transport, rest, self._is_write_paused, self._pump_soon, position
             )
             self._pump_soon()
             return

@@ -8,12 +8,10 @@ from typing import Final
 from minikafka.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.network.connection import Connection
 from minikafka.network.connection_quotas import ConnectionQuotas
-from minikafka.network.exchange import Serve, ServeBurst, serve_none
+from minikafka.network.exchange import Serve
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
-from minikafka.network.pipe_sender import PipeSender
-from minikafka.network.request_channel import RequestChannel
 from minikafka.network.request_receiver import RequestReceiver
 
 logger = logging.getLogger(__name__)
@@ -32,8 +30,7 @@ class Server:
     `serve` is called on the loop's thread with a writable memoryview of the frame (without its size
     prefix) that is valid only during the call: copy what outlives it. It answers through the
     exchange, then or later. `ProtocolError` out of it closes the connection with a line in the log,
-    any other exception with a traceback; neither goes further. Requests that have arrived together
-    are offered to `serve_burst` first.
+    any other exception with a traceback; neither goes further.
 
     **Idle connections.** One timer per server looks at all connections; one that neither receives
     nor takes bytes for `idle_ms` (up to a tenth more) is closed, half a request or not. A request
@@ -52,11 +49,8 @@ class Server:
         self.limits = limits
         self.quotas = ConnectionQuotas(limits)
         self.serve = serve
-        self.serve_burst: ServeBurst = serve_none
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
-        self.request_channel = RequestChannel(self.loop, self)
-        self.pipe = PipeSender()
         self.connections: dict[Connection, None] = {}
         self.refused_count = 0
         self.idle_closed_count = 0
@@ -251,7 +245,6 @@ class Server:
             self._idle_check_timer = None
         for connection in list(self.connections):
             connection.abort("the broker shuts down", logging.DEBUG)
-        self.pipe.close()
 
     def _stop_listening(self) -> None:
         self._draining = True

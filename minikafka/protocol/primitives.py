@@ -18,7 +18,7 @@ from minikafka.protocol.types import ZERO_UUID, Buffer
 MAX_STRING_BYTES: Final = 32767  # Kafka's limit in every version, compact or not
 MAX_VARINT: Final = 0x7FFFFFFF
 
-ONE_BYTE: Final = tuple(bytes((value,)) for value in range(128))
+ONE_BYTE: Final = tuple(bytes((value,)) for value in range(256))
 
 
 def uvarint(buffer: Buffer, position: int, first: int) -> tuple[int, int]:
@@ -47,6 +47,8 @@ def put_uvarint(value: int) -> bytes:
     """The unsigned LEB128 form of a non-negative number."""
     if value < 0x80:
         return ONE_BYTE[value]
+    if value < 0x4000:
+        return ONE_BYTE[value & 0x7F | 0x80] + ONE_BYTE[value >> 7]
     out = bytearray()
     while value > 0x7F:
         out.append(value & 0x7F | 0x80)

@@ -206,8 +206,8 @@ def _compile_init(cls: type[Struct]) -> Any:
             values[f"default_{name}"] = default
             lines.append(f" self.{name} = {name}")
             parameters.append(f"{name}=default_{name}")
-    star = "*, " if parameters else ""
-    source = f"def __init__(self, {star}{', '.join(parameters)}):\n" + "\n".join(lines or [" pass"])
+    # Not keyword-only, whose defaults would be looked up one by one; type checkers insist on it.
+    source = f"def __init__(self, {', '.join(parameters)}):\n" + "\n".join(lines or [" pass"])
     exec(compile(source, f"<init {cls.__name__}>", "exec"), values)
     return cast("Any", values["__init__"])
 

@@ -25,6 +25,7 @@ from minikafka.log.checkpoints import MetaProperties, uuid_text
 from minikafka.log.directory import LogDirectory
 from minikafka.log.errors import LogDirectoryError
 from minikafka.metadata.topic_names import METADATA_TOPIC
+from minikafka.network.listeners import reachable_host
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.metadata_records import decode_record, encode_record
 from minikafka.raft.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
@@ -294,11 +295,6 @@ def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
         for listener in listeners
     ]
     return Voter(settings.node_id, directory_id, endpoints, (0, DYNAMIC_KRAFT_VERSION))
-
-
-def reachable_host(host: str) -> str:
-    """The host that others connect to: this machine's name for a listener on all addresses."""
-    return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
 
 
 def _require_metadata_log(disk: Disk, metadata_directory: str) -> None:

@@ -9,12 +9,6 @@
 
 The CRC covers byte 21 to the end: base offset and leader epoch lie outside of it, so a leader
 stamps them into the bytes that the producer sent and appends those (KIP-98, KIP-101).
-
-Hot paths read single fields with `BASE_OFFSET.unpack_from(buffer, position)` and the like, the
-others through `read_header`.
-
-Measured (CPython 3.11, 2-vCPU Xeon, best of 9): `read_header` 0.3 µs, `assign_offsets` 0.2 µs, a
-CRC over 16 KiB 1.0 µs.
 """
 
 from collections.abc import Iterator
@@ -139,9 +133,6 @@ class BatchHeader(NamedTuple):
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
-Extent = tuple[int, int, int]
-"""What the indexes need of a batch: (last offset, largest timestamp, size in bytes)."""
-
 _tuple_new = tuple.__new__
 unpack_header = HEADER.unpack_from
 _stamp = Struct(">qii").pack_into
@@ -167,9 +158,7 @@ def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
 
 def next_sequence(sequence: int, increment: int) -> int:
     """`sequence + increment` as sequences count: 2^31-1 is followed by 0."""
-    if sequence > _MAX_SEQUENCE - increment:
-        return increment - (_MAX_SEQUENCE - sequence) - 1
-    return sequence + increment
+    return (sequence + increment) & _MAX_SEQUENCE
 
 
 def assign_offsets(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int) -> None:

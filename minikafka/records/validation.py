@@ -2,7 +2,6 @@
 
 `require_one_batch` runs before the partition's log is looked at, `validate` in the log. Between
 them lie the api's checks (topic known, leader here), after them sequence and epoch of the producer.
-Batches that `screening` passes do not come here, so a new refusal must be known there, too.
 
 Records of an uncompressed batch are always walked. A compressed batch that keeps its codec is
 checked by its header only: the broker need not decompress it and may even lack the codec's package.
@@ -14,10 +13,6 @@ of order, timestamps that the header hides.)
 
 The header is corrected where need be: it leaves with the largest timestamp of the records and with
 the timestamp type of the topic.
-
-Measured (CPython 3.11, 2-vCPU Xeon, best of 9), µs per batch and s per GB: 145 × 100 B 13 and 0.8,
-with values of 80 to 120 B 74 and 4.6, 16 × 1 KiB 8 and 0.5, 1,000 × 1 KiB 81 and 0.08, 1 × 100 B 3,
-145 × 100 B in lz4 2.8 and 0.18, in lz4 on a compacted topic 77, recompressed to lz4 68.
 """
 
 from struct import Struct
@@ -77,7 +72,7 @@ _LEAST_BATCH_LENGTH = 14
 _UNKNOWN = -(1 << 64)
 """A lower bound that says nothing."""
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
-FIRST_VERSION_WITH_ZSTD = 7
+_FIRST_VERSION_WITH_ZSTD = 7
 _ZSTD = int(Codec.ZSTD)  # Looking a member of an enum up is slow, and every batch needs this one.
 _unpack_length_magic_attributes = Struct(">8xi4xb4xh").unpack_from
 
@@ -99,7 +94,7 @@ def require_one_batch(records: memoryview | None, api_version: int) -> memoryvie
     if records is None or size is None or records[MAGIC_AT] != MAGIC:
         raise InvalidRecordsError(ErrorCode.INVALID_RECORD, before_log=True)
     codec = records[ATTRIBUTES_AT + 1] & CODEC_MASK
-    if codec == Codec.ZSTD and api_version < FIRST_VERSION_WITH_ZSTD:
+    if codec == Codec.ZSTD and api_version < _FIRST_VERSION_WITH_ZSTD:
         raise InvalidRecordsError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, before_log=True)
     if size < len(records) and _whole_batch(records, size, explain=False) is not None:
         raise InvalidRecordsError(ErrorCode.INVALID_RECORD, before_log=True)
@@ -272,10 +267,9 @@ def _check_records(
     Raises MalformedRecordError, and InvalidRecordsError for records that the topic refuses.
     """
     count = header.record_count
-    base = header.base_timestamp
+    max_delta, min_delta, has_null_key = walk_records(data, count)
     if header.attributes & TIMESTAMP_TYPE_BIT:
         # The producer says that all records have the header's time.
-        _, _, has_null_key = walk_records(data, count, None)
         smallest = largest = header.max_timestamp
         fits = (
             rules.timestamp_type == CREATE_TIME
@@ -283,11 +277,10 @@ def _check_records(
             and not out_of_window(largest, rules, wall_ms)
         )
     elif rules.timestamp_type == LOG_APPEND_TIME:
-        _, _, has_null_key = walk_records(data, count, None)
         smallest, largest = _UNKNOWN, wall_ms
         fits = True
     else:
-        max_delta, min_delta, has_null_key = walk_records(data, count, header.max_timestamp - base)
+        base = header.base_timestamp
         smallest, largest = base + min_delta, base + max_delta
         fits = wall_ms - smallest <= rules.before_max_ms and largest - wall_ms <= rules.after_max_ms
     if fits and not (rules.compacted and has_null_key):

@@ -1,12 +1,6 @@
 """Zig-zag varints as records use them (KIP-98, after Protocol Buffers), and what a bad one is."""
 
-from mmap import mmap
-from typing import TypeAlias
-
 from minikafka.protocol.types import Buffer
-
-Body: TypeAlias = Buffer | mmap
-"""Where records are read by index and slice: their own bytes, or the memory of a large request."""
 
 INT64_BITS = (1 << 64) - 1
 
@@ -29,7 +23,7 @@ def int64(number: int) -> int:
     return ((number + (1 << 63)) & INT64_BITS) - (1 << 63)
 
 
-def read_varint(data: Body, position: int) -> tuple[int, int]:
+def read_varint(data: Buffer, position: int) -> tuple[int, int]:
     """(value, next position) of an int32 as Kafka reads it: up to five bytes, surplus bits dropped.
 
     Raises MalformedRecordError when it is longer, IndexError when the data ends within it.
@@ -48,7 +42,7 @@ def read_varint(data: Body, position: int) -> tuple[int, int]:
     raise MalformedRecordError("varint of more than five bytes")
 
 
-def read_varlong(data: Body, position: int) -> tuple[int, int]:
+def read_varlong(data: Buffer, position: int) -> tuple[int, int]:
     """(value, next position) of an int64 as Kafka reads it: up to ten bytes, surplus bits dropped.
 
     Raises MalformedRecordError when it is longer, IndexError when the data ends within it.
@@ -89,8 +83,8 @@ def varint(number: int) -> bytes:
     return _encode(number)
 
 
-def skip_headers(data: Body, position: int, lengths_at: list[int] | None = None) -> int:
-    """The position after a record's headers; `lengths_at` collects where their lengths begin.
+def skip_headers(data: Buffer, position: int) -> int:
+    """The position after a record's headers.
 
     Raises MalformedRecordError on a negative or impossible count and on a header without a key,
     IndexError when the data ends within the headers.
@@ -99,7 +93,6 @@ def skip_headers(data: Body, position: int, lengths_at: list[int] | None = None)
     if count < 0 or count > len(data) - at:
         raise MalformedRecordError("impossible number of headers")
     for _ in range(count):
-        key_at = at
         length = data[at]
         if length & 1:
             raise MalformedRecordError("header without a key")
@@ -108,13 +101,10 @@ def skip_headers(data: Body, position: int, lengths_at: list[int] | None = None)
         else:
             length, at = read_varint(data, at)
             at += length
-        value_at = at
         length = data[at]
         if length < 0x80:
             at += 1 if length & 1 else 1 + (length >> 1)
         else:
             length, at = read_varint(data, at)
             at += max(length, 0)
-        if lengths_at is not None:
-            lengths_at += (key_at, value_at)
     return at

@@ -1,10 +1,10 @@
 """The result of an append (Kafka: LogAppendInfo)."""
 
-from functools import partial
-from typing import NamedTuple
+from dataclasses import dataclass
 
 
-class Appended(NamedTuple):
+@dataclass(slots=True)
+class Appended:
     """Where an append ended up.
 
     `log_append_time` is -1 unless the topic stamps records itself or the batch was a duplicate
@@ -16,7 +16,3 @@ class Appended(NamedTuple):
     log_append_time: int
     log_start_offset: int
     required_offset: int
-
-
-# Without the detour through Python that a NamedTuple's constructor takes.
-make_appended = partial(tuple.__new__, Appended)

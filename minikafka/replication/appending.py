@@ -1,6 +1,6 @@
 """Appends batches to partitions, after the checks that Kafka makes, in Kafka's order.
 
-`RecordAppender.append` takes a batch that a client produces, `append_together` those of a burst.
+`RecordAppender.append` alone decides whether a client's batch may be written.
 `append_own_batch` takes those that a broker makes: of coordinators, and transaction markers.
 """
 
@@ -11,13 +11,10 @@ from typing import TYPE_CHECKING, Final
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
-from minikafka.records.screening import screen
 from minikafka.records.validation import require_one_batch, validate
 from minikafka.replication.appended import Appended
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from minikafka.log.producers.verification_state import VerificationState
     from minikafka.metadata.image import MetadataImage
     from minikafka.replication.partition import Partition
@@ -67,58 +64,21 @@ class RecordAppender:
         topic, 6 not the leader, 48 transactions, 19 below the minimum ISR, 45, 47 for the sequence,
         56 storage. After any of them the log is as it was.
         """
-        partition = requested.partition
-        if partition is None or partition.retired:
-            partition = requested.partition = None
-            topic = self._topic_name(requested, api_version)
-        else:
-            topic = partition.topic
+        partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
+        topic = self._topic_name(requested, api_version) if partition is None else partition.topic
         batch = require_one_batch(records, api_version)
         if acks not in _VALID_ACKS:
             raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS)
         if topic in INTERNAL_TOPICS and client_id != ADMIN_CLIENT:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
         if partition is None:
-            partition = requested.partition = self._replicas.resolve(
-                topic, requested.topic_id, requested.index
-            )
+            raise self._replicas.absence(topic, requested.index)
+        requested.partition = partition
         if not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         wall_ms = self._wall_clock.now_ms()
         batch, header = validate(batch, partition.rules, wall_ms, partition.name)
         return self._append(partition, batch, header, acks, wall_ms, verified)
-
-    def append_together(
-        self, partition: Partition, batches: Sequence[memoryview], acks: int, api_version: int
-    ) -> list[int] | None:
-        """Append a client's batches with one write; returns their base offsets and the log end.
-
-        None, with nothing changed, if `append` might refuse or alter one, or find it a duplicate.
-        Raises KafkaError 56.
-        """
-        if (
-            not partition.is_leader
-            or acks not in _VALID_ACKS
-            or partition.topic in INTERNAL_TOPICS
-            or (acks == _ACKS_ALL and len(partition.isr) < partition.effective_min_isr)
-        ):
-            return None
-        log, wall_ms = partition.log, self._wall_clock.now_ms()
-        screened = screen(batches, log.log_end_offset, partition.rules, api_version, wall_ms)
-        if screened is None:
-            return None
-        _, _, _, _, sequenced = screened
-        if sequenced and not log.producers.are_next(sequenced):
-            return None
-        try:
-            offsets = log.append_together(batches, screened, partition.leader_epoch, wall_ms)
-        except OSError as error:
-            self._replicas.storage_failed(partition, error)
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
-        if offsets:
-            partition.log_has_grown()
-            self._purgatory.appended(partition)
-        return offsets
 
     def append_own_batch(
         self, partition: Partition, batch: memoryview, header: BatchHeader, wall_ms: int

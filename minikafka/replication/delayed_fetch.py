@@ -120,7 +120,7 @@ class DelayedFetch:
                 break  # The rest stays dirty and comes first in the next answer.
             known = fetch.partition
             try:
-                read = self._reader.read(fetch, params, size, 0, self._is_first_try)
+                read = self._reader.read(fetch, params, size, self._is_first_try)
             except KafkaError as error:
                 fetch.has_read_all = False
                 if error.code in UNRESOLVED and known is None:

@@ -51,7 +51,8 @@ class PartitionFetch(RequestedPartition):
 
     def update(self, wanted: FetchPartition) -> None:
         """Take over the position that a request names; any negative leader epoch is none."""
-        self.current_leader_epoch = max(wanted.current_leader_epoch, NO_EPOCH)
+        epoch = wanted.current_leader_epoch
+        self.current_leader_epoch = epoch if epoch >= 0 else NO_EPOCH
         self.fetch_offset = wanted.fetch_offset
         self.last_fetched_epoch = wanted.last_fetched_epoch
         self.log_start_offset = wanted.log_start_offset

@@ -23,7 +23,7 @@ from minikafka.metadata.image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader
 from minikafka.records.rules import produce_rules
-from minikafka.replication.appended import Appended, make_appended
+from minikafka.replication.appended import Appended
 from minikafka.replication.leader.follower_state import NEVER_MS, Follower
 from minikafka.replication.throttling import lists_replica
 from minikafka.settings.topic import TopicSettings
@@ -281,16 +281,12 @@ class Partition:
                     duplicate.base_offset, duplicate.timestamp, log.log_start_offset, end
                 )
         base_offset = log.append(batch, header, self.leader_epoch, wall_ms)
-        self.log_has_grown()
-        append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
-        return make_appended((base_offset, append_time, log.log_start_offset, log.log_end_offset))
-
-    def log_has_grown(self) -> None:
-        """Follow an append as the leader."""
         if self.flushes:
             self.flush_if_due()
         if not self.counted:  # Followers have less than this log: what they fetch moves it.
             self.advance_high_watermark()
+        append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
+        return Appended(base_offset, append_time, log.log_start_offset, log.log_end_offset)
 
     def flush_if_due(self) -> None:
         """Ask for an fsync if `flush.messages` records are without one."""

@@ -9,28 +9,30 @@ has the epoch of the reader's last record is told where the reader's log differs
 
 from __future__ import annotations
 
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.types import ZERO_UUID
 from minikafka.replication.fetched_partitions import CONSUMER
 from minikafka.replication.leader.follower_state import UNKNOWN
 from minikafka.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.replication.partition import NO_EPOCH, Partition
 from minikafka.runtime.disk import FileRegion
-from minikafka.settings.kinds import LONG_MAX
 
 if TYPE_CHECKING:
+    from minikafka.metadata.image import MetadataImage
     from minikafka.replication.fetched_partitions import PartitionFetch
     from minikafka.replication.replica_manager import ReplicaManager
     from minikafka.settings.broker import BrokerSettings
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
 _VERSION_OF_TOPIC_IDS: Final = 13
+_AT_ONCE_BYTES: Final = 128 << 10
+"""Of one answer, no more is read while it is made: it stays in memory until it is sent."""
 
 
-class FetchParams(NamedTuple):
+@dataclass(slots=True)
+class FetchParams:
     """What a fetch says besides its partitions, and who sends it.
 
     `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`).
@@ -46,7 +48,8 @@ class FetchParams(NamedTuple):
     rack: str = ""
 
 
-class PartitionRead(NamedTuple):
+@dataclass(slots=True)
+class PartitionRead:
     """What was read of a partition; whoever receives it releases the region.
 
     There are no records when `is_elsewhere`: the fetcher has to go on at another offset, for its
@@ -70,43 +73,32 @@ class PartitionRead(NamedTuple):
             self.records.release()
 
 
-# Without the detour through Python that a NamedTuple's constructor takes: a third of its time.
-_make_read = partial(tuple.__new__, PartitionRead)
-
-
 class PartitionReader:
     """Reads the partitions of this broker, for consumers and for other replicas."""
 
-    __slots__ = ("_reads_at_once", "_selects_replicas", "replicas")
+    __slots__ = ("_at_once_bytes", "_image", "_selects_replicas", "replicas")
 
-    def __init__(self, replicas: ReplicaManager, settings: BrokerSettings) -> None:
+    def __init__(
+        self, replicas: ReplicaManager, image: MetadataImage, settings: BrokerSettings
+    ) -> None:
         self.replicas = replicas
+        self._image = image
         self._selects_replicas = settings.replica_selector_class is not None
-        self._reads_at_once = settings.minikafka_send_path != "sendfile"
+        self._at_once_bytes = 0 if settings.minikafka_send_path == "sendfile" else _AT_ONCE_BYTES
 
     def read(
-        self,
-        fetch: PartitionFetch,
-        params: FetchParams,
-        answer_bytes: int = 0,
-        region_from: int = 0,
-        is_first_try: bool = True,
+        self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
     ) -> PartitionRead | None:
         """Read a partition for an answer that has `answer_bytes` of others already; None when there
         is nothing new.
 
-        Records of `region_from` bytes or more come as a region of their file, fewer may come as
-        bytes; 0 wants regions. Raises KafkaError: 1 offset, 3, 100 unknown, 6 not the leader,
-        74, 75 epoch, 2, 56 storage.
+        Raises KafkaError: 1 offset, 3, 100, 103 unknown, 6 not the leader, 74, 75 epoch, 2, 56
+        storage.
         """
         partition = fetch.partition
         if partition is None or partition.retired:
-            fetch.partition = None
-            if params.api_version >= _VERSION_OF_TOPIC_IDS and fetch.topic_id == ZERO_UUID:
-                raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-            partition = self.replicas.resolve(fetch.topic, fetch.topic_id, fetch.index)
-            fetch.partition = partition
-        if fetch.current_leader_epoch not in (NO_EPOCH, partition.leader_epoch):
+            partition = self._resolve(fetch, params.api_version)
+        if fetch.current_leader_epoch != partition.leader_epoch:
             partition.check_epoch(fetch.current_leader_epoch)
         if params.replica_id != CONSUMER:
             return self._read_for_replica(partition, fetch, params, answer_bytes, is_first_try)
@@ -116,18 +108,35 @@ class PartitionReader:
             elsewhere = _diverging(partition, fetch) or self._nearer(partition, fetch, params.rack)
             if elsewhere is not None:
                 return elsewhere
-        if not self._reads_at_once:
-            region_from = 0
         if not params.reads_committed:
-            bound = partition.high_watermark
-            return self._read_log(partition, fetch, params, bound, answer_bytes, region_from)
+            return self._read_log(partition, fetch, params, partition.high_watermark, answer_bytes)
         bound = partition.last_stable_offset()
-        read = self._read_log(partition, fetch, params, bound, answer_bytes, region_from)
+        read = self._read_log(partition, fetch, params, bound, answer_bytes)
         if read is None:
             return None
         log, offset = partition.log.reader, fetch.fetch_offset
         end = log.end_of_read(offset, read.size)
-        return read._replace(aborted=log.aborted_transactions(offset, end))
+        read.aborted = log.aborted_transactions(offset, end)
+        return read
+
+    def _resolve(self, fetch: PartitionFetch, api_version: int) -> Partition:
+        """Find the replica of a fetch.
+
+        A fetch by id learns its topic's name once and keeps it, as in Kafka: when the topic is
+        deleted, its session hears of an unknown topic (3), or of another one of that name (103).
+        """
+        fetch.partition = None
+        if api_version >= _VERSION_OF_TOPIC_IDS:
+            topic = self._image.topics_by_id.get(fetch.topic_id)
+            if topic is not None:
+                fetch.topic = topic.name
+            elif not fetch.topic:
+                raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        partition = self.replicas.partition(fetch.topic, fetch.index)
+        if fetch.topic_id.int not in (0, partition.topic_id.int):
+            raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID)
+        fetch.partition = partition
+        return partition
 
     def _read_for_replica(
         self,
@@ -162,7 +171,7 @@ class PartitionReader:
             fetch.has_read_all = False
             if log.log_start_offset <= offset <= bound:
                 return None
-        return self._read_log(partition, fetch, params, bound, answer_bytes, LONG_MAX)
+        return self._read_log(partition, fetch, params, bound, answer_bytes)
 
     def _nearer(
         self, partition: Partition, fetch: PartitionFetch, rack: str
@@ -174,7 +183,7 @@ class PartitionReader:
         preferred = nearest_replica(partition, fetch.fetch_offset, rack, rack_of)
         if preferred == NO_PREFERENCE:
             return None
-        return without_records(partition)._replace(is_elsewhere=True, preferred_replica=preferred)
+        return replace(without_records(partition), is_elsewhere=True, preferred_replica=preferred)
 
     def _read_log(
         self,
@@ -183,39 +192,38 @@ class PartitionReader:
         params: FetchParams,
         bound: int,
         answer_bytes: int,
-        region_from: int,
     ) -> PartitionRead | None:
         """The records below `bound`, as many as the limits allow and at least one whole batch."""
-        log, offset, min_bytes = partition.log, fetch.fetch_offset, params.min_bytes
+        log, offset = partition.log, fetch.fetch_offset
         if offset == bound:
             fetch.has_read_all = True
             return None
         limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
-        records: bytes | FileRegion | None = None
+        records: bytes | FileRegion | None
         try:
-            if region_from:
-                records = log.try_read(offset, limit, bound, min_bytes, region_from)
-            if records is None:
-                records = log.read(
+            records = log.reader.read_recent(
+                offset, bound, min(limit, self._at_once_bytes - answer_bytes)
+            )
+            if records is not None:
+                size = len(records)
+            else:
+                found = log.read(
                     offset,
                     limit,
                     max_offset=bound,
                     min_one_batch=not answer_bytes,
-                    min_bytes=min_bytes,
-                ).region
+                    min_bytes=params.min_bytes,
+                )
+                records, size = found.region, found.size
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
         if records is None:
             fetch.has_read_all = offset >= bound
             return None
-        size = records.size if isinstance(records, FileRegion) else len(records)
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)
-        start = log.log_start_offset
-        return _make_read(
-            (records, size, high_watermark, stable, start, None, False, None, NO_PREFERENCE)
-        )
+        return PartitionRead(records, size, high_watermark, stable, log.log_start_offset)
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:
@@ -234,7 +242,7 @@ def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple
 def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | None:
     fetch.has_read_all = False
     found = diverging_epoch(partition, fetch.fetch_offset, fetch.last_fetched_epoch)
-    return found and without_records(partition)._replace(is_elsewhere=True, diverging=found)
+    return found and replace(without_records(partition), is_elsewhere=True, diverging=found)
 
 
 def without_records(partition: Partition, aborted: list[Any] | None = None) -> PartitionRead:

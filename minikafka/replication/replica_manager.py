@@ -22,7 +22,6 @@ from minikafka.log.partition_log import PartitionLog
 from minikafka.metadata.delta import MetadataDelta
 from minikafka.metadata.image import MetadataImage, PartitionImage, TopicImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.protocol.types import ZERO_UUID
 from minikafka.replication.follower.fetcher_manager import ReplicaFetcherManager
 from minikafka.replication.leader.follower_fetch_waits import FollowerFetchWaits
 from minikafka.replication.leader.follower_fetches import FollowerFetches
@@ -46,8 +45,8 @@ OfflineReport = Callable[[LogDirectory, OSError], None]
 class ReplicaManager:
     """Every partition of this broker by name and by id, and who works on them.
 
-    `on_started` are told of every replica that begins to be served, `on_retired` when one ceases to
-    be, `on_misplaced` of one that may not be in the directory where the controller believes it.
+    `on_started` are told of every replica that begins to be served, `on_misplaced` of one that
+    may not be in the directory where the controller believes it.
     """
 
     def __init__(
@@ -68,14 +67,13 @@ class ReplicaManager:
         self._purgatory = purgatory
         self._on_offline = on_offline
         self._by_name: dict[tuple[str, int], Partition] = {}
-        self._by_id: dict[tuple[UUID, int], Partition] = {}
+        self._by_id: dict[tuple[int, int], Partition] = {}  # as a number, an id hashes fast
         # Replicas that the metadata put here and that are not served: their logs are still to be
         # created, or found no room on their disk, or lie in a directory that is offline.
         self._new = LogCreationQueue(wall_clock, self._start_replica)
         self._without_room: dict[tuple[str, int], None] = {}
         self._offline: dict[tuple[str, int], None] = {}
         self.on_started: list[Callable[[Partition], None]] = []
-        self.on_retired: Callable[[], None] = lambda: None
         self.on_misplaced: Callable[[str, int], None] = lambda topic, index: None
         self.log_manager = LogManager(
             settings=settings, directories=directories, wall_clock=wall_clock, random=random
@@ -103,25 +101,17 @@ class ReplicaManager:
     def __len__(self) -> int:
         return len(self._by_name)
 
-    def resolve(self, topic: str, topic_id: UUID, index: int) -> Partition:
-        """The replica named by a request: by id where there is one (KIP-516), else by name.
-
-        Raises `KafkaError` 3 or 100 (unknown), 6 (not here), 56 (its directory is offline).
-        """
-        if topic_id == ZERO_UUID:
-            return self.partition(topic, index)
-        found = self._by_id.get((topic_id, index))
-        if found is not None:
-            return found
-        known = self._image.topics_by_id.get(topic_id)
-        if known is None:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        return self._missing(known.name, index)
+    def find(self, topic: str, topic_id: UUID, index: int) -> Partition | None:
+        """The replica named by a request: by id where there is one (KIP-516), else by name."""
+        number = topic_id.int
+        return self._by_id.get((number, index)) if number else self._by_name.get((topic, index))
 
     def partition(self, topic: str, index: int) -> Partition:
-        """The replica of a partition by name; raises as `resolve`."""
+        """The replica of a partition by name; raises its `absence`."""
         found = self._by_name.get((topic, index))
-        return found if found is not None else self._missing(topic, index)
+        if found is None:
+            raise self.absence(topic, index)
+        return found
 
     def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
         """The replica, which must lead in the client's epoch; raises also 6, 74, 75."""
@@ -129,13 +119,13 @@ class ReplicaManager:
         found.check_leader(current_leader_epoch)
         return found
 
-    def _missing(self, topic: str, index: int) -> Partition:
-        known = self._image.topics.get(topic)
-        if known is None or index not in known.partitions:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    def absence(self, topic: str, index: int) -> KafkaError:
+        """Why a partition is not served here: 3 unknown, 56 offline, 6 it is elsewhere."""
+        if self._image.partition(topic, index) is None:
+            return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         if (topic, index) in self._offline or (topic, index) in self._without_room:
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
-        raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
+        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def in_directory(self, directory: LogDirectory) -> Iterator[Partition]:
         """The partitions whose logs are in `directory`."""
@@ -219,7 +209,7 @@ class ReplicaManager:
         known = directory.checkpoints.high_watermarks.get(key, 0)
         partition.high_watermark = max(log.log_start_offset, min(known, log.log_end_offset))
         self._by_name[key] = partition
-        self._by_id[topic.topic_id, index] = partition
+        self._by_id[topic.topic_id.int, index] = partition
         self._offline.pop(key, None)
         self._apply_role(partition, image)
         for started in self.on_started:
@@ -251,7 +241,7 @@ class ReplicaManager:
         if partition is not None:
             if partition.topic_id != topic_id:
                 return
-            del self._by_name[key], self._by_id[topic_id, index]
+            del self._by_name[key], self._by_id[topic_id.int, index]
             self._retire(partition)
         self.alter_log_dirs.cancel(topic, index)
         for not_served in (self._new.waiting, self._without_room, self._offline):
@@ -270,7 +260,6 @@ class ReplicaManager:
         self._purgatory.changed(partition)
         partition.watchers.clear()
         partition.replica_watchers.clear()
-        self.on_retired()
 
     # -- moves between log directories --------------------------------------------------------
 
@@ -320,7 +309,7 @@ class ReplicaManager:
         for partition in lost:
             key = (partition.topic, partition.index)
             self.alter_log_dirs.cancel(*key)
-            del self._by_name[key], self._by_id[partition.topic_id, partition.index]
+            del self._by_name[key], self._by_id[partition.topic_id.int, partition.index]
             self._offline[key] = None
             self._retire(partition)
         self._on_offline(directory, error)

@@ -21,7 +21,7 @@ from minikafka.records.batch import (
 from minikafka.replication.transaction_verifier import TransactionSupportedOperation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Mapping
 
     from minikafka.log.producers.verification_state import VerificationState
     from minikafka.replication.replica_manager import ReplicaManager
@@ -38,14 +38,16 @@ Verified = dict["RequestedPartition", "VerificationState | KafkaError"]
 
 
 class TransactionVerification:
-    """Asks for the transactions of produced batches. `verifier` is made when there are any."""
+    """Asks for the transactions of produced batches."""
 
     __slots__ = ("_replicas", "_wall_clock", "verifier")
 
-    def __init__(self, replicas: ReplicaManager, wall_clock: WallClock) -> None:
+    def __init__(
+        self, replicas: ReplicaManager, wall_clock: WallClock, verifier: TransactionVerifier
+    ) -> None:
         self._replicas = replicas
         self._wall_clock = wall_clock
-        self.verifier: Callable[[], TransactionVerifier] | None = None
+        self.verifier = verifier
 
     def verify(
         self,
@@ -72,14 +74,9 @@ class TransactionVerification:
         verified: Verified = {}
         unknown: dict[TopicPartition, RequestedPartition] = {}
         for requested, header in transactional.items():
-            try:
-                partition = self._replicas.resolve(
-                    requested.topic, requested.topic_id, requested.index
-                )
-            except KafkaError:
-                continue  # `append` will say so, too.
-            if not partition.is_leader:
-                continue
+            partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
+            if partition is None or not partition.is_leader:
+                continue  # `append` will say so.
             state = partition.log.producers.begin_verification(
                 header,
                 supports_epoch_bump=operation is TransactionSupportedOperation.ADD_PARTITION,
@@ -97,12 +94,8 @@ class TransactionVerification:
             if not result.done():  # The broker may have stopped.
                 result.set_result(verified | {unknown[key]: error for key, error in errors.items()})
 
-        if self.verifier is None:
-            refusal = KafkaError(ErrorCode.INVALID_TXN_STATE, "This broker serves no transactions.")
-            received(dict.fromkeys(unknown, refusal))
-            return result
         ((producer_id, producer_epoch),) = producers
-        self.verifier().add_or_verify(
+        self.verifier.add_or_verify(
             transactional_id, producer_id, producer_epoch, unknown, operation, received
         )
         return result

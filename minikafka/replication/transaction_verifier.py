@@ -2,7 +2,7 @@
 
 Only the coordinator knows whether the partition is part of the transaction. Without verification a
 record that arrives late could open a transaction that nobody ends. Implemented by
-`api/transactions/add_partitions_to_txn_manager.py`.
+`services/transactions/add_partitions_to_txn_manager.py`.
 """
 
 from __future__ import annotations

@@ -252,7 +252,8 @@ class ListenerSettings(Declared):
         50,
         kind=INT,
         at_least=1,
-        doc="Connections that the kernel queues until they are accepted.",
+        doc="Connections that the kernel queues until they are accepted; 4096 where it is not "
+        "given, or as many as the system allows.",
     )
     socket_send_buffer_bytes = setting(
         "socket.send.buffer.bytes",
@@ -296,8 +297,7 @@ class ListenerSettings(Declared):
         internal=True,
         hostile=("auto", "write"),
         doc="How fetched data leaves: write reads the file and writes the socket, sendfile leaves "
-        "the copying to the kernel, pipe does so for answers of up to 128 KiB, auto chooses by "
-        "size.",
+        "the copying to the kernel, auto chooses by size; pipe is the same as auto.",
     )
     minikafka_uvloop_enable = setting(
         "minikafka.uvloop.enable",

@@ -4,6 +4,9 @@ The large form of the first test is `make robustness`.
 """
 
 import contextlib
+import os
+import resource
+import signal
 import socket
 import struct
 import time
@@ -181,3 +184,24 @@ def test_nobody_is_harmed_by_others(shared_broker: RunningBroker) -> None:
             with Peer(shared_broker.host, shared_broker.port) as bad:
                 bad.socket.sendall(b"GET / HTTP/1.1\r\n\r\n" if number % 2 else b"\x16\x03\x01\0")
                 assert topic.produce(batch_of(b"x")).base_offset == number
+
+
+def test_a_thousand_clients_that_connect_together_are_all_queued(tmp_path: Path) -> None:
+    """While the broker accepts nothing, a SYN beyond its backlog would be dropped for good."""
+    count = min(1000, int(Path("/proc/sys/net/core/somaxconn").read_text()))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.ExitStack() as stack:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 2 * count)), hard))
+        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+        broker = stack.enter_context(RunningBroker(tmp_path, {}))
+        address = broker.host, broker.port
+        os.kill(broker.pid, signal.SIGSTOP)
+        try:
+            clients = [
+                stack.enter_context(socket.create_connection(address, 20)) for _ in range(count)
+            ]
+        finally:
+            os.kill(broker.pid, signal.SIGCONT)
+        for client in clients:
+            client.sendall(framed(ApiVersionsRequest(), 0, correlation_id=7))
+        assert {client.recv(8, socket.MSG_WAITALL)[4:] for client in clients} == {b"\0\0\0\7"}

@@ -393,20 +393,6 @@ def test_every_interface_has_the_same_port(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_a_handler_is_told_when_its_connection_is_lost(loop_name: str) -> None:
-    async def main() -> None:
-        lost = asyncio.Event()
-        async with serving(echo) as (server, port):
-            async with client(port) as peer:
-                assert await peer.ask(b"1") == b"1"
-                (connection,) = server.connections
-                connection.on_lost = lost.set
-            await until(lost.is_set)
-
-    run(loop_name, main())
-
-
-@on_both_loops
 def test_socket_options(loop_name: str) -> None:
     async def main() -> None:
         wide = {"send_buffer_bytes": 0, "receive_buffer_bytes": -1}

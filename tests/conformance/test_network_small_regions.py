@@ -1,15 +1,12 @@
-"""Small answers with regions: by every path the same bytes, and the pipe where it is due."""
+"""Small answers with regions: by every path the same bytes."""
 
 import asyncio
-import errno
-import os
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from unit.network.regions import DATA, MIB, OddFile, answering, every_way
+from unit.network.regions import DATA, MIB, answering, every_way
 from unit.network.rig import (
-    LOOPS,
     OTHER,
     client,
     descriptors,
@@ -21,7 +18,6 @@ from unit.network.rig import (
 )
 
 from minikafka.network.region_sender import Part
-from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
 
 SMALL = 49_767  # three batches of 16 KiB
@@ -120,76 +116,3 @@ def test_a_small_region_that_is_lost_closes_the_connection(
             file.close()
 
     run(loop_name, main())
-
-
-needs_splice = pytest.mark.skipif(not hasattr(os, "splice"), reason="needs splice(2)")
-
-
-@needs_splice
-@pytest.mark.parametrize("loop_name", list(LOOPS))
-def test_a_pipe_is_for_answers_that_fit(
-    loop_name: str, file: LocalFile, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    spliced: list[int] = []
-    splice = os.splice
-
-    def counting(src: int, dst: int, count: int, *rest: int) -> int:
-        spliced.append(count)
-        return splice(src, dst, count, *rest)
-
-    monkeypatch.setattr(os, "splice", counting)
-
-    async def main() -> None:
-        def parts(frame: bytes) -> Sequence[Part]:
-            return [b"head", file.region(0, (5_000, SMALL, 200_000)[frame[-1]])]
-
-        async with answering(parts, "auto") as (_, port), client(port) as peer:
-            assert await peer.ask(b"\0") == b"head" + DATA[:5_000]
-            assert not spliced
-            assert await peer.ask(b"\1") == b"head" + DATA[:SMALL]
-            assert spliced == [SMALL, 4 + 4 + SMALL]
-            assert await peer.ask(b"\2") == b"head" + DATA[:200_000]
-            assert len(spliced) == 2
-
-    run(loop_name, main())
-
-
-@needs_splice
-@pytest.mark.parametrize("loop_name", list(LOOPS))
-@pytest.mark.parametrize("lack", ["splice", "descriptors", "room", "file"])
-def test_where_there_is_no_pipe_files_are_read(
-    loop_name: str,
-    lack: str,
-    file: LocalFile,
-    monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    readable, writable = os.pipe()  # splice refuses to read from a place within a pipe
-    odd = OddFile(file, readable)
-    if lack == "splice":
-        monkeypatch.delattr(os, "splice")
-    elif lack == "descriptors":
-
-        def none_left(flags: int) -> tuple[int, int]:
-            raise OSError(errno.EMFILE, "Too many open files")
-
-        monkeypatch.setattr(os, "pipe2", none_left)
-    elif lack == "room":
-        monkeypatch.setattr("fcntl.fcntl", lambda *_: 65_536)
-
-    async def main() -> None:
-        def parts(frame: bytes) -> Sequence[Part]:
-            region = FileRegion(odd, 10, SMALL, 0) if lack == "file" else file.region(10, SMALL)
-            return [b"head", region, b"tail"]
-
-        async with answering(parts, "pipe") as (_, port), client(port) as peer:
-            for _ in range(3):
-                assert await peer.ask(OTHER) == b"head" + DATA[10 : 10 + SMALL] + b"tail"
-
-    run(loop_name, main())
-    assert odd.released == (3 if lack == "file" else 0)
-    warnings = [r.getMessage() for r in caplog.records if r.levelname == "WARNING"]
-    assert len(warnings) == (lack != "splice"), "once for the connection"
-    assert all("no pipe" in warning for warning in warnings)
-    os.close(readable)
-    os.close(writable)

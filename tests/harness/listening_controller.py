@@ -7,12 +7,13 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.listeners import Listeners
-from minikafka.api.services import ControllerServices
+from minikafka.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
 from minikafka.controller_server.node_to_controller import NodeToControllerChannel
+from minikafka.dispatch.dispatcher import Dispatcher
+from minikafka.network.listeners import Listeners
+from minikafka.services.node_services import ControllerServices
 from minikafka.settings.listeners import Listener
 
 NOBODY = -1
@@ -64,7 +65,7 @@ class ControllerStage:
             scope=node.scope,
             loop=asyncio.get_running_loop(),
         )
-        self.serve = Dispatcher(services).serve
+        self.serve = Dispatcher(services, SERVED_BY_CONTROLLER).serve
         self.listeners = Listeners(node.settings)
         self.channels: list[Channel] = []
         self.port = 0

@@ -13,13 +13,13 @@ import asyncio
 from collections.abc import Callable
 from random import Random
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.listeners import Listeners
-from minikafka.api.services import ControllerServices
+from minikafka.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.controller.controller import ClusterController
 from minikafka.controller_server.quorum_controller import QuorumController
+from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.metadata.delta import MetadataDelta
 from minikafka.metadata.image import CLIENT_METRICS_RESOURCE, MetadataImage
+from minikafka.network.listeners import Listeners
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.quorum.batches import MetadataBatch, decode_batches
@@ -30,6 +30,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.tasks import Scope
+from minikafka.services.node_services import ControllerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import DirectoryNode, FileNode
@@ -116,7 +117,7 @@ class QuorumProcess:
                 loop=loop,
                 quorum=self.quorum,
             )
-            self._serve = Dispatcher(services).serve
+            self._serve = Dispatcher(services, SERVED_BY_CONTROLLER).serve
             self._listeners = Listeners(settings)
 
     async def start(self) -> None:

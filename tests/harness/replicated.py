@@ -11,10 +11,10 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 from uuid import UUID, uuid5
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.services import BrokerServices
+from minikafka.api.served_apis import SERVED
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
+from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.log.checkpoints import MetaProperties
 from minikafka.log.directory import LogDirectory
 from minikafka.metadata.delta import MetadataDelta
@@ -60,6 +60,7 @@ from minikafka.replication.storage.maintenance import Maintenance
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
+from minikafka.services.node_services import BrokerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.replication import RACK_AWARE
 from minikafka.sim.disk import SimDisk
@@ -194,7 +195,7 @@ class Node:
             loop=loop,
             **parts,
         )
-        server = Server(NetworkLimits(), Dispatcher(services).serve)
+        server = Server(NetworkLimits(), Dispatcher(services, SERVED).serve)
         await server.listen("PLAINTEXT", self.machine.name, PORT)
         self.broker_epoch = self.world.register(self)
         replicas.isr_manager.start(gateway, lambda: self.broker_epoch, scope, random)

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.api import offsets
+from minikafka.api.partitions import offsets
 from minikafka.controller import alter_partition, brokers
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.coordinators.runtime import coordinator_context
@@ -23,7 +23,6 @@ from minikafka.coordinators.runtime.coordinator_context import CoordinatorContex
 from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.log.partition_log import PartitionLog
 from minikafka.log.producers.state import ProducerStates
-from minikafka.log.reading import LogReader
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.log import RaftLog
 from minikafka.raft.follower import Follower as RaftFollower
@@ -214,13 +213,14 @@ def follow_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 def read_beyond_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
     """Consumers are served all that the leader has."""
-    for name in ("read", "try_read"):
-        read = getattr(LogReader, name)
+    read = reading.PartitionReader._read_log
 
-        def unbounded(self: LogReader, *args: Any, _read: Any = read, **kwargs: Any) -> Any:
-            return _read(self, *args, **{**kwargs, "max_offset": self._log.log_end_offset})
+    def unbounded(
+        self: Any, partition: Partition, fetch: Any, params: Any, _: int, size: int
+    ) -> Any:
+        return read(self, partition, fetch, params, partition.log.log_end_offset, size)
 
-        patch.setattr(LogReader, name, unbounded)
+    patch.setattr(reading.PartitionReader, "_read_log", unbounded)
 
 
 # -- controller -----------------------------------------------------------------------------------

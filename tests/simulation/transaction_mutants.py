@@ -7,8 +7,6 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.api.transactions.add_partitions_to_txn_manager import AddPartitionsToTxnManager
-from minikafka.api.transactions.marker_channel_manager import TransactionMarkerChannelManager
 from minikafka.controller import partitions
 from minikafka.coordinators.group.consumer import membership as consumer_membership
 from minikafka.coordinators.group.consumer import timers as consumer_timers
@@ -28,6 +26,8 @@ from minikafka.metadata.topic_names import (
     INTERNAL_TOPICS,
     TRANSACTION_STATE_TOPIC,
 )
+from minikafka.services.transactions.add_partitions_to_txn_manager import AddPartitionsToTxnManager
+from minikafka.services.transactions.marker_channel_manager import TransactionMarkerChannelManager
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.api.context import NodeContext
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import NodeContext
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.messages.create_acls import (

@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 
 from minikafka.api.admin.dynamic_broker_config import check_node, validate_broker_config_change
 from minikafka.api.admin.loggers import apply_changes, check_changes
-from minikafka.api.context import NodeContext, RequestContext
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import NodeContext, RequestContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.image import QuotaEntity
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from minikafka.api.admin.endpoint_type import EndpointType, require_endpoint_type
 from minikafka.api.authorized_operations import cluster_operations
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import ListenerView, alive_controller_id
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterBroker,

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import ListenerView
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,

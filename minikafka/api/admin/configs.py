@@ -12,8 +12,8 @@ from typing import Any
 
 from minikafka.api.admin.dynamic_broker_config import ALL_BROKERS, resource_id
 from minikafka.api.admin.loggers import logger_levels
-from minikafka.api.context import NodeContext
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import NodeContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from minikafka.api.admin.endpoint_type import EndpointType, require_endpoint_type
 from minikafka.api.authorized_operations import cluster_operations
-from minikafka.api.context import ControllerContext
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import ControllerContext
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterBroker,

@@ -18,7 +18,7 @@ from minikafka.settings.dynamic import settings_in_effect
 from minikafka.settings.thread_counts import require_steps
 
 if TYPE_CHECKING:
-    from minikafka.api.context import RequestContext
+    from minikafka.dispatch.context import RequestContext
 
 ALL_BROKERS = ""
 _OPERATIONS = frozenset(Operation)

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.log.directory import LogDirectory
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -5,8 +5,8 @@ Asked of the partition's leader, which reads it off the producer state of its lo
 
 from __future__ import annotations
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.metadata.topic_names import illegal_name_reason
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from minikafka.api.context import NodeContext
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import NodeContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.topic_names import METADATA_TOPIC
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -10,9 +10,8 @@ replica has its log start in the checkpoint by then, so that no crash brings the
 
 from __future__ import annotations
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import error_response, handles, per_item
-from minikafka.api.services import BrokerServices
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import error_response, handles, per_item
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -26,6 +25,7 @@ from minikafka.protocol.messages.delete_records import (
 )
 from minikafka.replication.leader.follower_state import low_watermark
 from minikafka.replication.partition import Partition
+from minikafka.services.node_services import BrokerServices
 
 _NO_OFFSET = -1
 

@@ -5,8 +5,8 @@ Credentials are metadata. What is told of them is mechanism and iterations, neve
 
 from __future__ import annotations
 
-from minikafka.api.context import NodeContext
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import NodeContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_user_scram_credentials import (

@@ -8,9 +8,9 @@ next request goes on.
 from __future__ import annotations
 
 from minikafka.api.authorized_operations import ALL_TOPIC_OPERATIONS
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import ListenerView
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.protocol.apis import ApiKey

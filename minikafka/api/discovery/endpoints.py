@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from minikafka.api.context import RequestContext
+    from minikafka.dispatch.context import RequestContext
     from minikafka.metadata.image import BrokerImage
 
 Address = tuple[str, int]

@@ -10,9 +10,9 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any
 
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.endpoints import endpoint_for
-from minikafka.api.handlers import handles, per_item
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles, per_item
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.find_coordinator import (

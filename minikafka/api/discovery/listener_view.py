@@ -12,8 +12,8 @@ from minikafka.api.discovery.endpoints import endpoint_for
 from minikafka.metadata.directory_ids import is_online_directory
 
 if TYPE_CHECKING:
-    from minikafka.api.context import RequestContext
     from minikafka.api.discovery.endpoints import Address
+    from minikafka.dispatch.context import RequestContext
     from minikafka.metadata.image import BrokerImage, PartitionImage
 
 NO_LEADER = -1

@@ -19,10 +19,10 @@ from minikafka.api.authorized_operations import (
     NOT_ASKED,
     cluster_operations,
 )
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import ListenerView, alive_controller_id
 from minikafka.api.discovery.topic_metadata import TopicMetadata
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.image import TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.protocol.apis import ApiKey

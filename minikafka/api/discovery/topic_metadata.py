@@ -8,11 +8,12 @@ another one, whose bytes then serve for them, too.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from struct import Struct
 from typing import NamedTuple
 
-from minikafka.api.context import RequestContext
 from minikafka.api.discovery.listener_view import NO_LEADER, ListenerView
-from minikafka.api.request_templates import layout_of
+from minikafka.dispatch.context import RequestContext
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.encoding import compile_element_encoder
@@ -29,6 +30,7 @@ _WORK_PER_STEP = 2000
 """About 1 ms, counted in partitions that are the same as the one before."""
 _WORK_OF_FINDING = 2
 _WORK_OF_ENCODING = 20
+_layout_of = lru_cache(Struct)
 _INDEX = slice(2, 6)
 """Where an encoded partition has its index, in every version."""
 _MAX_VARIANTS = 8
@@ -119,7 +121,7 @@ class TopicMetadata:
         encoded: list[bytes] = []
         self._encode_partition(_partition(self._context, partition, self.view), encoded.append)
         before, after = encoded[0][: _INDEX.start], encoded[0][_INDEX.stop :]
-        return _Alike(partition, layout_of(f">{len(before)}si{len(after)}s").pack, before, after)
+        return _Alike(partition, _layout_of(f">{len(before)}si{len(after)}s").pack, before, after)
 
     def _is_known(self, topic: TopicImage) -> bool:
         if topic.name not in self._known:

@@ -9,9 +9,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from minikafka.api.authorized_operations import Operation
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import CombinedResponse
-from minikafka.api.handlers import handles, refuse_with_error_code
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import CombinedResponse
+from minikafka.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.delete_groups import (

@@ -9,11 +9,11 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.api.groups.administration import ALL_GROUP_OPERATIONS
-from minikafka.api.handlers import handles
 from minikafka.coordinators.group.classic.member import Client
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import CombinedResponse, PendingResponse
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.features import GROUP_VERSION
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -6,11 +6,11 @@ assignment in: both may wait for as long as a rebalance takes. `coordinators.gro
 
 from __future__ import annotations
 
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import PendingResponse
 from minikafka.api.groups.group_ids import require_group_id
-from minikafka.api.handlers import handles, refuse_with_error_code
 from minikafka.coordinators.group.classic.member import Client
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import PendingResponse
+from minikafka.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest

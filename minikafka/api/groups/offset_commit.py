@@ -6,10 +6,10 @@ Topics are looked up here: the coordinator hears only of what exists, with its n
 
 from __future__ import annotations
 
-from minikafka.api.context import RequestContext
 from minikafka.api.groups.group_ids import require_group_id
 from minikafka.api.groups.unknown_partitions import PartlyRefusedResponse, take_unknown_partitions
-from minikafka.api.handlers import handles, refuse_with_error_code
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import (

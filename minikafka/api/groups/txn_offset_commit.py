@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.api.context import RequestContext
 from minikafka.api.groups.unknown_partitions import PartlyRefusedResponse, take_unknown_partitions
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -110,7 +110,7 @@ def _verify_and_stage(
         on_verified({})
         return
     partitions = [(partition.topic, partition.index)]
-    services.transaction_managers.verifier().add_or_verify(
+    services.transaction_managers.verifier.add_or_verify(
         request.transactional_id, *producer, partitions, operation, on_verified
     )
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 from copy import copy
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from minikafka.api.coordinator_responses import PendingResponse
+from minikafka.dispatch.coordinator_responses import PendingResponse
 from minikafka.protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.api.context import RequestContext
-    from minikafka.api.handlers import Refusal
+    from minikafka.dispatch.context import RequestContext
+    from minikafka.dispatch.handlers import Refusal
     from minikafka.metadata.image import MetadataImage
     from minikafka.protocol.errors import KafkaError
     from minikafka.protocol.types import Message, Struct

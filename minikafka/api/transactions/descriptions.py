@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from functools import partial
 
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import CombinedResponse
-from minikafka.api.handlers import handles, refuse_with_error_code
 from minikafka.coordinators.transaction.descriptions import STATES
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import CombinedResponse
+from minikafka.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import describe_transactions, list_transactions

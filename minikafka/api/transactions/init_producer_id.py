@@ -8,9 +8,9 @@ coordinator decides.
 
 from __future__ import annotations
 
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import PendingResponse
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import PendingResponse
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.init_producer_id import (

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from minikafka.api.context import RequestContext
-from minikafka.api.coordinator_responses import CombinedResponse, PendingResponse
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.coordinator_responses import CombinedResponse, PendingResponse
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError

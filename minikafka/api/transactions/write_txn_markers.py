@@ -10,8 +10,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import handles
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError

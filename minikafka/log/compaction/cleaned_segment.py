@@ -24,8 +24,7 @@ class CleanedSegmentWriter:
 
     def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
         """Take a batch with its largest timestamp; yields the size of each write."""
-        extent = last_offset, timestamp, len(batch)
-        self.segment.batches_appended([extent], self._index_interval_bytes)
+        self.segment.batch_appended(last_offset, timestamp, len(batch), self._index_interval_bytes)
         for start in range(0, len(batch), BYTES_PER_STEP):
             self._pending += batch[start : start + BYTES_PER_STEP]
             if len(self._pending) >= BYTES_PER_STEP:

@@ -9,16 +9,15 @@ Keys shorter than a digest, UUIDs among them, are kept as they are, longer ones 
 so that memory does not grow with them. (Kafka keeps MD5 digests of all.)
 
 One large dict would stop the loop for many milliseconds whenever it grows. So keys go into a small
-one, hundreds by one call, and when that is full its entries are spread over many shards.
+one, and when that is full its entries are spread over many shards.
 """
 
 from _blake2 import blake2b
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from itertools import chain, islice
 from struct import Struct
 
-from minikafka.log.compaction.record_positions import RECORD_BYTES, like_records
+from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
 
 ENTRY_BYTES = 160
@@ -76,18 +75,8 @@ class OffsetMap:
         Raises MalformedRecordError, IndexError, struct.error.
         """
         while offsets:
-            like = like_records(data, at, len(offsets))
-            if like is not None and 0 <= like.key_length < _DIGEST_BYTES:
-                count, size, key_end, key_length = like
-                keys = _key_layout(count, size, key_end, key_length).unpack_from(data, at)
-                pairs = zip(keys, offsets, strict=False)
-                for _ in range(0, count, _ENTRIES_PER_STEP):
-                    yield
-                    self._recent.update(islice(pairs, _ENTRIES_PER_STEP))
-                at += count * size
-            else:
-                count = min(len(offsets), _KEYS_PER_STEP)
-                at = self._put_each(data, at, offsets[:count])
+            count = min(len(offsets), _KEYS_PER_STEP)
+            at = self._put_each(data, at, offsets[:count])
             self._size_bound += count
             offsets = offsets[count:]
             yield
@@ -122,7 +111,7 @@ class OffsetMap:
             if high < 0x80 and stamp < 0x80 and delta < 0x80 and key_length < 0x80:
                 key_at = at + head_bytes
                 length = _KEY_LENGTH[key_length]
-                at += RECORD_BYTES[low] + high * 64
+                at += FIRST_OF_LENGTH[low] + high * 64
             else:
                 length, key_at, at = _find_key(data, at)
             if length >= 0:
@@ -148,12 +137,6 @@ class OffsetMap:
         for entries in (self._recent, *self._shards):
             entries.clear()
             yield
-
-
-@lru_cache(maxsize=32)
-def _key_layout(count: int, size: int, key_end: int, key_length: int) -> Struct:
-    """Cuts the keys out of `LikeRecords`."""
-    return Struct(f"{key_end - key_length}x{key_length}s{size - key_end}x" * count)
 
 
 def _find_key(data: bytes, at: int) -> tuple[int, int, int]:

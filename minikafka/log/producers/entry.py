@@ -1,13 +1,14 @@
 """What a log knows of one producer: its epoch, its last batches, its open transaction."""
 
-from typing import NamedTuple
+from dataclasses import dataclass
 
 NO_SEQUENCE = -1
 NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
 
 
-class CachedBatch(NamedTuple):
+@dataclass(slots=True)
+class CachedBatch:
     """One of a producer's last batches."""
 
     first_sequence: int

@@ -18,7 +18,7 @@ from minikafka.log.producers.entry import NO_OFFSET, CachedBatch, ProducerState
 from minikafka.log.producers.unstable_transactions import CompletedTransaction, UnstableTransactions
 from minikafka.log.producers.verification_state import VerificationState
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
+from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader, next_sequence
 from minikafka.records.control import EndTransactionMarker
 
 _WINDOW = 5
@@ -163,23 +163,6 @@ class ProducerStates:
             )
         return None
 
-    def are_next(self, headers: Iterable[BatchHeader]) -> bool:
-        """Whether each batch in turn just continues its producer's sequence and transaction."""
-        last_sequences: dict[int, int] = {}
-        for header in headers:
-            is_transactional = header.attributes & TRANSACTIONAL_BIT != 0
-            entry = self.entries.get(producer_id := header.producer_id)
-            if entry is None or header.producer_epoch != entry.epoch:
-                return False
-            if is_transactional != (entry.transaction_first_offset >= 0):
-                return False
-            if not follows(
-                last_sequences.get(producer_id, entry.last_sequence), header.base_sequence
-            ):
-                return False
-            last_sequences[producer_id] = header.last_sequence
-        return True
-
     def check_epoch(self, producer_id: int, epoch: int) -> None:
         """Judge the epoch alone, for what brokers write. Raises KafkaError 47 for an older one."""
         entry = self.entries.get(producer_id)
@@ -230,18 +213,14 @@ class ProducerStates:
             entry.enter_epoch(header.producer_epoch)
         delta = header.last_offset_delta
         timestamp = header.max_timestamp
-        if header.base_sequence >= 0:
+        first_sequence = header.base_sequence
+        if first_sequence >= 0:
             batches = entry.batches
             if len(batches) == _WINDOW:
                 del batches[0]
+            last_sequence = next_sequence(first_sequence, delta)
             batches.append(
-                CachedBatch(
-                    header.base_sequence,
-                    header.last_sequence,
-                    base_offset + delta,
-                    delta,
-                    timestamp,
-                )
+                CachedBatch(first_sequence, last_sequence, base_offset + delta, delta, timestamp)
             )
         entry.last_timestamp = timestamp
         if attributes & TRANSACTIONAL_BIT and entry.transaction_first_offset < 0:

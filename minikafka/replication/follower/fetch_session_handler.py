@@ -6,8 +6,8 @@ lies before it, a partition that is new, and one that is not fetched any more.
 
 from __future__ import annotations
 
-from struct import Struct
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
@@ -19,20 +19,12 @@ from minikafka.replication.fetch_metadata import INITIAL_EPOCH, NO_SESSION, next
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from uuid import UUID
 
     from minikafka.protocol.messages.fetch import FetchResponse
     from minikafka.replication.follower.partition_fetch_state import (
         PartitionFetchState,
         PartitionKey,
     )
-
-SINGLE_PARTITION_FETCH_SINCE = 15
-"""From this version on, a replica's Fetch of one partition has the following layout."""
-_SINGLE_PARTITION_FETCH = Struct(">iiibiiB16sBiiqiqi7siqB")
-_ONE = 2  # a compact array of one element
-_AFTER_PARTITION = b"\0\0\1\1\1\1\x0d"
-"""No tags of partition and topic, nothing to forget, no rack, one tag of 13 bytes: the replica."""
 
 
 class FetchSessionHandler:
@@ -73,23 +65,22 @@ class FetchSessionHandler:
         request.session_id = self._session_id
         request.session_epoch = self._epoch
         named = self.partitions if self._epoch == INITIAL_EPOCH else self._changed
-        topics: dict[UUID, FetchTopic] = {}
+        topics: dict[int, FetchTopic] = {}
         for key, fetch_state in named.items():
             self._in_session[key] = True
-            position = fetch_state.requested = fetch_state.position()
-            topic = topics.get(key[0])
+            fetch_state.is_requested = True
+            partition = fetch_state.partition
+            log, topic = partition.log, topics.get(key[0])
             if topic is None:
-                topic = topics[key[0]] = FetchTopic(topic_id=key[0], partitions=[])
-            topic.partitions.append(
-                FetchPartition(
-                    partition=key[1],
-                    current_leader_epoch=position.leader_epoch,
-                    fetch_offset=position.fetch_offset,
-                    last_fetched_epoch=position.last_fetched_epoch,
-                    log_start_offset=position.log_start_offset,
-                    partition_max_bytes=max(max_bytes, fetch_state.wanted_bytes),
-                )
-            )
+                topic = topics[key[0]] = FetchTopic(topic_id=partition.topic_id, partitions=[])
+            wanted = FetchPartition()  # filled in, which is faster than keywords
+            wanted.partition = partition.index
+            wanted.current_leader_epoch = fetch_state.leader_epoch
+            wanted.fetch_offset = log.log_end_offset
+            wanted.last_fetched_epoch = log.leader_epochs.latest
+            wanted.log_start_offset = log.log_start_offset
+            wanted.partition_max_bytes = max(max_bytes, fetch_state.wanted_bytes)
+            topic.partitions.append(wanted)
         request.topics = list(topics.values())
         self._changed.clear()
         if len(self._in_session) > len(self.partitions):
@@ -97,26 +88,6 @@ class FetchSessionHandler:
             for key in forgotten:
                 del self._in_session[key]
             request.forgotten_topics_data = _by_topic(forgotten)
-
-    def single_partition_fetch(self, request: FetchRequest, max_bytes: int) -> bytes | None:
-        """The request as `fill` would make it, if that names one partition of an open session.
-
-        It must be sent. Else None, and nothing has happened.
-        """
-        changed, replica = self._changed, request.replica_state
-        is_complete = len(self._in_session) == len(self.partitions)
-        if self._epoch == INITIAL_EPOCH or len(changed) != 1 or not is_complete:
-            return None
-        (fetch_state,) = changed.values()
-        if not self._in_session.get(fetch_state.key) or replica is None:
-            return None
-        changed.clear()
-        position = fetch_state.requested = fetch_state.position()
-        max_bytes = max(max_bytes, fetch_state.wanted_bytes)
-        limits = request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level
-        topic = _ONE, fetch_state.key[0].bytes, _ONE, fetch_state.key[1], *position, max_bytes
-        tags = _AFTER_PARTITION, replica.replica_id, replica.replica_epoch, 0
-        return _SINGLE_PARTITION_FETCH.pack(*limits, self._session_id, self._epoch, *topic, *tags)
 
     def handle_response(self, response: FetchResponse) -> None:
         """Go on in the session of this answer."""
@@ -129,8 +100,8 @@ class FetchSessionHandler:
 
 
 def _by_topic(keys: Iterable[PartitionKey]) -> list[ForgottenTopic]:
-    topics: dict[UUID, ForgottenTopic] = {}
+    topics: dict[int, ForgottenTopic] = {}
     for topic_id, index in keys:
-        topics.setdefault(topic_id, ForgottenTopic(topic_id=topic_id, partitions=[]))
+        topics.setdefault(topic_id, ForgottenTopic(topic_id=UUID(int=topic_id), partitions=[]))
         topics[topic_id].partitions.append(index)
     return list(topics.values())

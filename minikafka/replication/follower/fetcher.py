@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.replicas")
 
+_OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
 _RETRY_MS = 20
 """The first pause after an error: most often the leader hears of its role a moment later."""
 
@@ -76,7 +77,7 @@ class ReplicaFetcher:
 
     def remove_partition(self, partition: Partition) -> None:
         """Fetch a partition no more."""
-        key = (partition.topic_id, partition.index)
+        key = (partition.topic_id.int, partition.index)
         fetch_state = self._partitions.pop(key, None)
         if fetch_state is not None:
             fetch_state.is_removed = True
@@ -128,8 +129,9 @@ class ReplicaFetcher:
         self._backoff.reset()
         for topic in response.responses:
             for data in topic.partitions:
-                fetch_state = self._session.partitions.get((topic.topic_id, data.partition_index))
-                if fetch_state is not None and fetch_state.requested and fetch_state.is_current:
+                key = topic.topic_id.int, data.partition_index
+                fetch_state = self._session.partitions.get(key)
+                if fetch_state is not None and fetch_state.is_requested and fetch_state.is_current:
                     await self._process(fetch_state, data)
 
     async def _sleep(self, seconds: float | None) -> None:
@@ -201,7 +203,7 @@ class ReplicaFetcher:
         """Do what the answer for one partition asks for. Raises ChannelError."""
         context, diverging = self._context, data.diverging_epoch
         try:
-            if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            if data.error_code == _OUT_OF_RANGE:
                 has_moved = await handle_offset_out_of_range(context, fetch_state, self._leader)
             elif data.error_code:
                 self._log_error(fetch_state, error_code(data.error_code))

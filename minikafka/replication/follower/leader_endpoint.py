@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ConnectFailed
-from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.codec import decoder
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
 from minikafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -16,10 +14,7 @@ from minikafka.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopic,
 )
-from minikafka.replication.follower.fetch_session_handler import (
-    SINGLE_PARTITION_FETCH_SINCE,
-    FetchSessionHandler,
-)
+from minikafka.replication.follower.fetch_session_handler import FetchSessionHandler
 
 if TYPE_CHECKING:
     from minikafka.channel.channel import Channel
@@ -105,18 +100,8 @@ class LeaderEndpoint:
             topics=[],
             forgotten_topics_data=[],
         )
-        partition_bytes = settings.replica_fetch_max_bytes
-        version = channel.version_of(ApiKey.FETCH)
-        single = None
-        if version >= SINGLE_PARTITION_FETCH_SINCE:
-            single = self.session.single_partition_fetch(request, partition_bytes)
-        if single is not None:
-            response = await channel.call_encoded(
-                ApiKey.FETCH, version, (single,), decoder(FetchResponse, version), self._timeout_s
-            )
-        else:
-            self.session.fill(request, partition_bytes)
-            response = await channel.call_version(request, FetchResponse, version, self._timeout_s)
+        self.session.fill(request, settings.replica_fetch_max_bytes)
+        response = await channel.call(request, FetchResponse, self._timeout_s)
         self.session.handle_response(response)
         return response
 

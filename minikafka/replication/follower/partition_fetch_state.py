@@ -2,31 +2,21 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
-from uuid import UUID
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.replication.partition import Partition
 
-PartitionKey = tuple[UUID, int]
-"""Topic id and partition index."""
+PartitionKey = tuple[int, int]
+"""Topic id, as a number, which hashes fast, and partition index."""
 _BATCHES = 4
 _MAX_WANTED_BYTES = 4 << 20
-
-
-class FetchPosition(NamedTuple):
-    """Where a partition is fetched from, and what the leader compares with its own log."""
-
-    leader_epoch: int
-    fetch_offset: int
-    last_fetched_epoch: int
-    log_start_offset: int
 
 
 class PartitionFetchState:
     """A partition that this broker follows, in one leader epoch.
 
-    `requested` is the position that the last request named. After an error the partition is not
+    `is_requested` says whether a request has named it. After an error the partition is not
     fetched until `resume_ms` (loop time).
     """
 
@@ -36,19 +26,19 @@ class PartitionFetchState:
         "has_truncated_unknown",
         "is_in_sync",
         "is_removed",
+        "is_requested",
         "key",
         "leader_epoch",
         "partition",
-        "requested",
         "resume_ms",
         "wanted_bytes",
     )
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
-        self.key: PartitionKey = (partition.topic_id, partition.index)
+        self.key: PartitionKey = (partition.topic_id.int, partition.index)
         self.leader_epoch = partition.leader_epoch
-        self.requested: FetchPosition | None = None
+        self.is_requested = False
         # Whether uncommitted records that have no leader epoch have been removed.
         self.has_truncated_unknown = False
         # Whether records were deleted, which the next fetch would acknowledge.
@@ -74,13 +64,6 @@ class PartitionFetchState:
             and not partition.retired
             and not partition.is_leader
             and partition.leader_epoch == self.leader_epoch
-        )
-
-    def position(self) -> FetchPosition:
-        """The end of the log, from where to fetch next."""
-        log = self.partition.log
-        return FetchPosition(
-            self.leader_epoch, log.log_end_offset, log.leader_epochs.latest, log.log_start_offset
         )
 
     def expect_batches_of(self, size_bytes: int) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.log.directory import LogDirectory
+    from minikafka.log.partition_log import PartitionLog
     from minikafka.protocol.messages.fetch import EpochEndOffset
     from minikafka.replication.follower.fetcher_context import FetcherContext
     from minikafka.replication.follower.leader_endpoint import LeaderEndpoint
@@ -28,10 +29,10 @@ async def truncate_to_divergence(
     context: FetcherContext, fetch_state: PartitionFetchState, diverging: EpochEndOffset
 ) -> bool:
     """Truncate to where the leader's log begins to differ; False if that changed nothing."""
-    before = fetch_state.position()
+    before = _end_of(fetch_state.partition.log)
     offset = fetch_state.truncation_offset(diverging.epoch, diverging.end_offset)
     await truncate(context, fetch_state, offset)
-    return fetch_state.position() != before
+    return _end_of(fetch_state.partition.log) != before
 
 
 async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, offset: int) -> None:
@@ -93,3 +94,8 @@ def _directory_of(context: FetcherContext, partition: Partition) -> LogDirectory
     directory = context.log_manager.directory_of(partition.topic, partition.index)
     assert directory is not None, "it is served, so it has a log"
     return directory
+
+
+def _end_of(log: PartitionLog) -> tuple[int, int, int]:
+    """What a fetch says of its log."""
+    return log.log_end_offset, log.leader_epochs.latest, log.log_start_offset

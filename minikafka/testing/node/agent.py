@@ -7,11 +7,10 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any, Final
 
-from minikafka.api.dispatch import Dispatcher
 from minikafka.broker.broker import Broker
 from minikafka.broker.server import StartError
 from minikafka.coordinators.runtime.coordinator_runtime import partition_for
-from minikafka.network.exchange import Serve
+from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.runtime.entropy import random_source
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.shared_files import EventLog
@@ -19,7 +18,7 @@ from minikafka.testing.ipc.specs import NodeSpec
 from minikafka.testing.node.clock import MovableClock
 from minikafka.testing.node.coordinators import Groups, Presence, Transactions
 from minikafka.testing.node.disk import FaultyDisk
-from minikafka.testing.node.interceptor import Interceptor
+from minikafka.testing.node.interceptor import RequestFilters
 from minikafka.testing.node.logs import Logs
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.node.network import Network
@@ -91,7 +90,7 @@ class Agent:
         self._is_serving = True
         self.set_first_leader_epoch(self._first_leader_epoch)
 
-    def _intercept(self, dispatcher: Dispatcher) -> Serve:
+    def _intercept(self, dispatcher: Dispatcher) -> Interceptor:
         services, presence = dispatcher.services, Presence()
         positions = Positions(services.replicas)
         self._clock.replicas = services.replicas
@@ -106,14 +105,14 @@ class Agent:
             "logs": self._logs,
             "positions": positions,
         }
-        return Interceptor(
+        return RequestFilters(
             dispatcher,
             self._metadata,
             self._events,
             api_versions=self._spec.api_versions,
             faults=self._request_faults,
             filters=(presence.filter, self._groups.filter, positions.filter),
-        ).serve
+        ).intercept
 
     # -- commands that work at any time -----------------------------------------------------------
 

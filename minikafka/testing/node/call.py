@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from copy import copy
-from functools import cached_property
 from typing import Any, Final
 
-from minikafka.api.context import RequestContext
-from minikafka.api.handlers import Api
-from minikafka.api.request_header import read_client_id, unpack_fixed
-from minikafka.api.services import BrokerServices
-from minikafka.network.exchange import Exchange
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import Api
 from minikafka.protocol.apis import ApiKey, response_class
-from minikafka.protocol.codec import decode, encode
+from minikafka.protocol.codec import decode
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
 from minikafka.testing.ipc.topic_fields import TOPIC_FIELDS
@@ -30,52 +26,25 @@ _SESSION_ERRORS: Final = (
 
 
 class Call:
-    """Filters read `request` and set the rest.
+    """Filters read `request`, which is what is left for the broker to serve, and set the rest.
 
     A call that `is_refused` is answered with `refusal` and not served. `edits` change the decoded
     response, `observers` are called when there is one, and `send` hands its bytes to the client.
     """
 
-    def __init__(
-        self, api: Api, services: BrokerServices, exchange: Exchange, frame: memoryview
-    ) -> None:
-        """Raises ProtocolError."""
-        _, self.version, correlation_id, client_id_size = unpack_fixed(frame)
-        self._decode, encoder, request_header, response_header = api.codec(self.version)
-        client_id, self._body_position = read_client_id(frame, client_id_size, request_header)
+    def __init__(self, api: Api, context: RequestContext, request: Any) -> None:
         self._api = api
-        self._frame = frame
-        self._is_changed = False
-        self._context = RequestContext(
-            services,
-            exchange,
-            api.key,
-            self.version,
-            correlation_id,
-            client_id,
-            response_header,
-            encoder,
-        )
+        self._context = context
         self.key = api.key
-        self.client_id = client_id or ""
-        self.exchange = exchange
+        self.version = context.version
+        self.request = request
+        self.client_id = context.client_id or ""
+        self.exchange = exchange = context.exchange
         self.is_refused = False
         self.refusal: Any = None
         self.edits: list[Callable[[Any], None]] = []
         self.observers: list[Callable[[], None]] = []
         self.send: Callable[[bytes], None] = lambda data: exchange.answer((data,))
-
-    @cached_property
-    def request(self) -> Any:
-        """The decoded request; not to be asked for first after the call has been served."""
-        return self._decode(self._frame, self._body_position)[0]
-
-    def frame(self) -> memoryview:
-        """What is left for the broker to serve."""
-        if not self._is_changed:
-            return self._frame
-        header = bytearray(self._frame[: self._body_position])
-        return memoryview(header + encode(self.request, self.version))
 
     def decode_response(self, data: bytes) -> Any:
         """The message in a response frame."""
@@ -110,7 +79,7 @@ class Call:
         if self.request.session_epoch > 0:
             self.refuse(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
         elif self.request.session_epoch == 0:
-            self.request.session_epoch, self._is_changed = _NO_FETCH_SESSION, True
+            self.request = _replace(self.request, "session_epoch", _NO_FETCH_SESSION)
 
     def refuse(self, code: ErrorCode) -> None:
         """Answer the whole request with an error."""
@@ -124,7 +93,7 @@ class Call:
             self.refuse(code)
             return
         refusal = self._refusal(self._part(lambda entry: id(entry) in entries), code)
-        self.request, self._is_changed = rest, True
+        self.request = rest
         if self.key == ApiKey.FETCH:
             rest.max_wait_ms = 0  # as in Kafka, an error is not kept waiting
         self.edits.append(lambda response: self._merge(response, refusal))

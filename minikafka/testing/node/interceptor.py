@@ -1,15 +1,15 @@
-"""Stands before the dispatcher: runs the filters on each client request, logs answered errors."""
+"""The dispatcher's interceptor: runs the filters on each client request, logs answered errors."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from copy import copy
 from functools import cache, partial
 from typing import Any, Final
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.handlers import Api
-from minikafka.api.request_header import FIXED_BYTES, unpack_fixed
-from minikafka.api.served_apis import SERVED, served_apis
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.dispatcher import Dispatcher
+from minikafka.dispatch.handlers import Api
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.network.client_connection import ClientConnection
 from minikafka.network.exchange import Exchange
@@ -29,8 +29,8 @@ _COORDINATOR_TOPICS: Final = {0: CONSUMER_OFFSETS_TOPIC, 1: TRANSACTION_STATE_TO
 _ROUTINE: Final = (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED)
 
 
-class Interceptor:
-    """Serves in the dispatcher's place. Requests of other brokers pass untouched."""
+class RequestFilters:
+    """Stands between decoding and the handlers. Requests of other brokers pass untouched."""
 
     def __init__(
         self,
@@ -48,19 +48,14 @@ class Interceptor:
         self._api_versions = api_versions
         self._faults = faults
         self._filters = (*filters, faults.filter)
-        self._served = served_apis(controller=False)
-        self._apis: dict[int, Api] = {}
 
-    def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """As `Dispatcher.serve`."""
-        api = self._api(frame) if exchange.connection.listener == CLIENT_LISTENER else None
-        if api is None:
-            self._dispatcher.serve(exchange, frame)
+    def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
+        """As `Dispatcher.handle`."""
+        if context.listener != CLIENT_LISTENER:
+            self._dispatcher.handle(api, context, request)
             return
-        if api.key in (ApiKey.FETCH, ApiKey.FIND_COORDINATOR):
-            frame = memoryview(bytearray(frame))  # needed after this call
-        services = self._dispatcher.services
-        call = Call(api, services, exchange, frame)
+        services = context.services
+        call = Call(api, context, request)
         known_faults = self._faults.candidates(call)
         for each in self._filters:
             each(call)
@@ -74,27 +69,19 @@ class Interceptor:
         def answered(data: bytes) -> None:
             if call.key == ApiKey.FETCH and set(self._faults.candidates(call)) - set(known_faults):
                 # It was already waiting when the fault began, and must not slip through.
-                services.loop.call_soon(self.serve, exchange, frame)
+                services.loop.call_soon(self.intercept, api, context, request)
             else:
                 self._respond(call, data)
 
-        forward = partial(self._dispatcher.serve, _Tap(exchange, answered), call.frame())
+        tapped = copy(context)
+        tapped.exchange = _Tap(context.exchange, answered)
+        forward = partial(self._dispatcher.handle, api, tapped, call.request)
         is_lookup = call.key == ApiKey.FIND_COORDINATOR
         topic = _COORDINATOR_TOPICS.get(call.request.key_type) if is_lookup else None
         if topic is None or topic in services.image.topics:
             forward()
         else:
             services.scope.spawn(self._create_first(topic, forward), f"create {topic}")
-
-    def _api(self, frame: memoryview) -> Api | None:
-        """None for a request that the dispatcher will refuse."""
-        if len(frame) < FIXED_BYTES:
-            return None
-        key, version, _, _ = unpack_fixed(frame)
-        if key not in self._apis and key in self._served:
-            self._apis[key] = Api(ApiKey(key), self._served[key], SERVED[key])
-        api = self._apis.get(key)
-        return api if api is not None and api.min_version <= version <= api.max_version else None
 
     async def _create_first(self, topic: str, forward: Callable[[], None]) -> None:
         """Spare the first client COORDINATOR_NOT_AVAILABLE, and its backoff of up to a second."""

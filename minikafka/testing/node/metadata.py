@@ -7,8 +7,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 from uuid import UUID
 
-from minikafka.api.auto_creation import creatable_topic
-from minikafka.api.services import BrokerServices
 from minikafka.broker.broker import Broker
 from minikafka.controller.decision import ControllerRequestContext
 from minikafka.controller.partitions import assigned_partition, partition_records
@@ -29,6 +27,8 @@ from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicR
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.replication.loop_time import loop_time_ms
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.services.auto_creation import creatable_topic
+from minikafka.services.node_services import BrokerServices
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import PartitionInfo
 from minikafka.testing.node.dynamic_settings import restoring_records, saved_settings

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Any, Final
 
-from minikafka.api.request_header import FIXED_BYTES, unpack_fixed
+from minikafka.dispatch.request_header import FIXED_BYTES, unpack_fixed
 from minikafka.runtime.link import Link
 from minikafka.testing.ipc.specs import CLIENTS, LinkFault, Peer
 

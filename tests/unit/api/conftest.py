@@ -12,14 +12,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from unit.api.both_ways import BothWays
+from unit.api.serving import Broker
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.services import BrokerServices
+from minikafka.api.served_apis import SERVED
+from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.log.partition_log import PartitionLog
 from minikafka.metadata.image import MetadataImage
 from minikafka.metadata.replay import replay_record
-from minikafka.network.pipe_sender import NEVER
 from minikafka.protocol.apis import request_header_version, response_class, response_header_version
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -40,7 +39,7 @@ from minikafka.protocol.records.metadata.register_broker_record import (
     RegisterBrokerRecord,
 )
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.protocol.types import ZERO_UUID, Message
+from minikafka.protocol.types import Message
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.replication.fetch_session import FetchSessionCache
@@ -55,6 +54,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
+from minikafka.services.node_services import BrokerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.topic import TopicSettings
 
@@ -64,8 +64,6 @@ CLUSTER_ID = "G9pOVcrcTuKIrxnu_FpNhg"
 
 class ClientConnection:
     """What a handler sees of a connection."""
-
-    min_piped_bytes = NEVER
 
     def __init__(self, listener: str, local: tuple[str, int]) -> None:
         self.listener = listener
@@ -189,16 +187,16 @@ class Replicas:
     def partition(self, topic: str, index: int) -> Partition:
         if (topic, index) in self.partitions:
             return self.partitions[topic, index]
-        if self.image.partition(topic, index) is None:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        raise self.absence(topic, index)
 
-    def resolve(self, topic: str, topic_id: uuid.UUID, index: int) -> Partition:
-        if topic_id == ZERO_UUID:
-            return self.partition(topic, index)
-        if topic_id not in self.image.topics_by_id:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        return self.partition(self.image.topics_by_id[topic_id].name, index)
+    def absence(self, topic: str, index: int) -> KafkaError:
+        if self.image.partition(topic, index) is None:
+            return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def find(self, topic: str, topic_id: uuid.UUID, index: int) -> Partition | None:
+        known = self.image.topics_by_id.get(topic_id)
+        return self.partitions.get((known.name if known else topic, index))
 
     def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
         partition = self.partition(topic, index)
@@ -256,7 +254,7 @@ class Cluster:
             scope=self.scope,
             loop=loop,
         )
-        self.dispatcher = Dispatcher(self.services)
+        self.dispatcher = Dispatcher(self.services, SERVED)
 
     def replay(self, *records: Any) -> None:
         """Commit records: into the image, and to the replicas."""
@@ -290,7 +288,7 @@ class Cluster:
         self, name: str, partitions: int = 1, replicas: tuple[int, ...] = (NODE_ID,), **rest: Any
     ) -> uuid.UUID:
         """Create a topic whose partitions are led by the first of `replicas`."""
-        topic_id = uuid.uuid5(uuid.NAMESPACE_DNS, name)
+        topic_id = rest.pop("topic_id", uuid.uuid5(uuid.NAMESPACE_DNS, name))
         fields = {
             "replicas": list(replicas),
             "isr": list(replicas),
@@ -422,11 +420,10 @@ async def make_cluster(tmp_path: Path) -> Any:
 
 
 @pytest.fixture
-async def both(make_cluster: Any) -> BothWays:
-    """Two clusters with one topic `orders` of three partitions, led here and followed by 2."""
-    clusters = [make_cluster(), make_cluster()]
-    for cluster in clusters:
-        cluster.add_broker(NODE_ID, "PLAINTEXT://127.0.0.1:9092")
-        cluster.add_broker(2, "PLAINTEXT://other.example:9094", rack="r2")
-        cluster.add_topic("orders", 3, replicas=(NODE_ID, 2), isr=[NODE_ID])
-    return BothWays(*clusters)
+async def broker(make_cluster: Any) -> Broker:
+    """One topic `orders` of three partitions, led here and followed by 2."""
+    cluster = make_cluster()
+    cluster.add_broker(NODE_ID, "PLAINTEXT://127.0.0.1:9092")
+    cluster.add_broker(2, "PLAINTEXT://other.example:9094", rack="r2")
+    cluster.add_topic("orders", 3, replicas=(NODE_ID, 2), isr=[NODE_ID])
+    return Broker(cluster)

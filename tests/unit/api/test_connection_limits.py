@@ -2,8 +2,8 @@
 
 import pytest
 
-from minikafka.api.listeners import Listeners, network_limits
 from minikafka.network.limits import ListenerLimits
+from minikafka.network.listeners import Listeners, network_limits
 from minikafka.settings.broker import BrokerSettings
 
 LISTENERS = "ONE://:0,TWO://:0"

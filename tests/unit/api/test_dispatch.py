@@ -1,14 +1,13 @@
 """From a frame to an answer: what closes the connection, what a failing handler looks like."""
 
 import asyncio
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from minikafka.api.dispatch import Dispatcher
-from minikafka.api.handlers import Api, Handler
 from minikafka.api.served_apis import SERVED
+from minikafka.dispatch.dispatcher import Dispatcher
+from minikafka.dispatch.handlers import Api, Handler
 from minikafka.protocol.apis import (
     ADVERTISED_BROKER,
     ApiKey,
@@ -133,28 +132,10 @@ async def test_one_fault_does_not_hold_up_the_next_request(cluster: Any, broken:
     assert (await cluster.ask(DescribeClusterRequest(), 1)).error_code == 0
 
 
-async def test_a_fault_of_a_shortcut_is_answered_too_and_nothing_is_tried_again(
-    cluster: Any, caplog: pytest.LogCaptureFixture
-) -> None:
-    def broken_shortcut(*_: Any) -> bool:
-        raise Broken("half done")
-
-    def never(context: Any, request: Any) -> Any:
-        raise AssertionError("the shortcut may have done it already")
-
-    api = replace_handler(cluster.dispatcher, ApiKey.DESCRIBE_CLUSTER, never)
-    api.shortcuts = [SimpleNamespace(serve=broken_shortcut)]
-    assert (await cluster.ask(DescribeClusterRequest(), 1)).error_code == UNKNOWN
-    (record,) = caplog.records
-    assert record.exc_info is not None
-    assert record.exc_info[0] is Broken
-
-
 @pytest.mark.parametrize("key", sorted(SERVED))
 async def test_every_api_survives_a_fault_in_every_version(cluster: Any, key: ApiKey) -> None:
     """An empty request that our fault refuses gets an answer that its version can hold."""
     api = replace_handler(cluster.dispatcher, key, fail_at_once)
-    api.shortcuts = []
     for version in range(api.min_version, api.max_version + 1):
         request = request_class(key)()
         if key == ApiKey.PRODUCE:

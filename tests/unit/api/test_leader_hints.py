@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.dispatch import Dispatcher
+from minikafka.api.served_apis import SERVED
+from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.protocol.apis import (
     request_header_version,
     response_class,
@@ -55,11 +56,7 @@ class Elsewhere:
             "theirs": cluster.add_topic("theirs", 1, replicas=(2, 1)),
             "foreign": cluster.add_topic("foreign", 1, replicas=(2,)),
         }
-        names = {topic_id: name for name, topic_id in self.ids.items()}
-        cluster.replicas.resolve = lambda name, topic_id, index: cluster.replicas.partition(
-            name or names[topic_id], index
-        )
-        self.dispatcher = Dispatcher(cluster.services)
+        self.dispatcher = Dispatcher(cluster.services, SERVED)
 
     def ask(self, request: Message, version: int) -> Any:
         key = type(request).api_key

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.dispatch import Dispatcher
+from minikafka.api.served_apis import SERVED
+from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.protocol.apis import ApiKey, request_header_version, response_header_version
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode
@@ -66,8 +67,7 @@ class Leader:
 
     def __init__(self, cluster: Any) -> None:
         self.cluster = cluster
-        cluster.replicas.resolve = lambda name, _, index: cluster.replicas.partition(name, index)
-        self.dispatcher = Dispatcher(cluster.services)
+        self.dispatcher = Dispatcher(cluster.services, SERVED)
         self.topic_id = cluster.add_topic("orders", 2, replicas=(1, 2))
 
     def partition(self, index: int = 0) -> Any:
@@ -106,12 +106,9 @@ class Leader:
         assert not self.partition(1).waiting_produces
 
 
-@pytest.fixture(params=["shortcut", "general"])
-async def leader(cluster: Any, request: Any) -> Leader:
-    leader = Leader(cluster)
-    if request.param == "general":
-        leader.dispatcher._load(ApiKey.PRODUCE).shortcuts = []
-    return leader
+@pytest.fixture
+async def leader(cluster: Any) -> Leader:
+    return Leader(cluster)
 
 
 async def test_it_is_answered_when_the_high_watermark_has_passed(leader: Leader) -> None:

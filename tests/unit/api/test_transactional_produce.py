@@ -63,7 +63,7 @@ class Producer:
         self.cluster = cluster
         self.verifier = Verifier()
         cluster.add_topic("orders", 2)
-        cluster.services.transaction_verification.verifier = lambda: self.verifier
+        cluster.services.transaction_verification.verifier = self.verifier
 
     async def send(
         self,
@@ -209,11 +209,6 @@ async def test_batches_outside_of_the_open_transaction(producer: Producer) -> No
     assert await producer.send(0) == [0]
     assert await producer.send(1, transactional=False) == [int(ErrorCode.INVALID_TXN_STATE)]
     assert await producer.send(0, producer=8, transactional=False) == [0]
-
-
-async def test_without_coordinators_there_are_no_transactions(producer: Producer) -> None:
-    producer.cluster.services.transaction_verification.verifier = None
-    assert await producer.send(0) == [int(ErrorCode.INVALID_TXN_STATE)]
 
 
 async def test_markers_by_their_epoch(producer: Producer) -> None:

@@ -200,7 +200,7 @@ async def test_a_group_whose_partition_is_not_open_yet(ready: Any) -> None:
 async def stage_with_a_late_verification(cluster: Any, producer: Producer) -> tuple[Any, Any]:
     """The commit under way, and what delivers the consent of its transaction coordinator."""
     await add(cluster, producer, (OFFSETS, cluster.services.groups.partition_for("g")))
-    verifier = cluster.services.transaction_managers._verifier = Verifier()
+    verifier = cluster.services.transaction_managers.verifier = Verifier()
     verifier.slow = asyncio.Queue()
     staging = asyncio.ensure_future(stage(cluster, producer, 7, version=4))
     return staging, await verifier.slow.get()

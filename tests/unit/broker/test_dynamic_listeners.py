@@ -10,8 +10,8 @@ import pytest
 from harness.broker import free_port
 from unit.broker.test_lifecycle import make_lifecycle
 
-from minikafka.api.listeners import Listeners
 from minikafka.broker.dynamic_listeners import DynamicListeners
+from minikafka.network.listeners import Listeners
 from minikafka.settings.broker import BrokerSettings
 
 if TYPE_CHECKING:

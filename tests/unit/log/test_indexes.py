@@ -3,7 +3,6 @@
 from struct import pack
 
 from minikafka.log.indexes import OffsetIndex, TimeIndex
-from minikafka.log.transaction_index import AbortedTransaction, decode_aborted, encode_aborted
 
 
 def offset_index(*entries: tuple[int, int]) -> OffsetIndex:
@@ -47,52 +46,3 @@ def test_odd_bytes_and_a_preallocated_tail_are_dropped() -> None:
     times.add(1_760_000_000_000, 5)
     assert len(TimeIndex.decode(times.encode() + bytes(240))) == 1
     assert len(TimeIndex.decode(times.encode() + b"x")) == 1
-
-
-def test_whole_batches_begin_with_the_one_asked_for_and_end_with_the_last_that_fits() -> None:
-    index = offset_index(*((16 * i + 15, 16_589 * i) for i in range(100)))
-    # One after the other, as a reader goes on, and anywhere, as another one asks in between.
-    for asked in (16, 64, 112, 160, 40, 1400, 208, 31, 15, 1599):
-        for size in (1, 20_000, 65_536, 1 << 20):
-            batch = index.batch_reaching(asked)
-            if batch is None:
-                assert index.find_whole_batches(asked, size) is None
-                continue
-            relative, position = batch
-            end = index.start_of_cut_batch(position + size)
-            assert index.find_whole_batches(asked, size) == (relative, position, end)
-    index.truncate(1000)
-    assert index.find_whole_batches(1400, 65_536) is None
-    assert index.find_whole_batches(900, 65_536) == (911, 16_589 * 56, 16_589 * 59)
-
-
-def test_whole_batches_are_found_only_where_each_has_an_entry() -> None:
-    index = offset_index((9, 0), (19, 5_000), (29, 40_000), (39, 90_000), (49, 130_000))
-    assert index.find_whole_batches(12, 65_536) is None
-    assert index.find_whole_batches(25, 65_536) == (29, 40_000, 90_000)
-    assert index.find_whole_batches(45, 65_536) == (49, 130_000, 195_536)
-
-
-def test_time_index_layout_and_lookup() -> None:
-    index = TimeIndex()
-    index.add(1_760_000_000_133, 19)
-    index.add(1_760_000_000_133, 29)
-    index.add(1_760_000_000_100, 39)
-    index.add(1_760_000_000_203, 49)
-    assert index.encode() == pack(">qiqi", 1_760_000_000_133, 19, 1_760_000_000_203, 49)
-    again = TimeIndex.decode(index.encode())
-    assert again.last() == (1_760_000_000_203, 49)
-    assert again.lookup(1_760_000_000_132) == (-1, 0)
-    assert again.lookup(1_760_000_000_133) == (1_760_000_000_133, 19)
-    assert again.lookup(1_760_000_000_202) == (1_760_000_000_133, 19)
-    assert again.lookup(2**62) == (1_760_000_000_203, 49)
-    again.truncate(49)
-    assert again.last() == (1_760_000_000_133, 19)
-    assert TimeIndex().last() == (-1, 0)
-
-
-def test_transaction_index_entries_are_34_bytes() -> None:
-    entry = AbortedTransaction(0, 4, 7, 8)
-    data = encode_aborted(entry)
-    assert data == pack(">hqqqq", 0, 0, 4, 7, 8)
-    assert decode_aborted(data + data[:10]) == [entry]

@@ -18,7 +18,7 @@ DATA = random.Random(20261101).randbytes(MIB) * (SIZE // MIB)
 
 every_way = pytest.mark.parametrize(
     ("loop_name", "send_path"),
-    [(loop_name, path) for loop_name in LOOPS for path in ("write", "sendfile", "pipe")],
+    [(loop_name, path) for loop_name in LOOPS for path in ("write", "sendfile", "auto")],
 )
 
 

@@ -196,34 +196,3 @@ def test_the_budget_is_never_below_one_request() -> None:
     assert owner.buffer.filled == 8 * MIB
     owner.finish()
     assert memory.held_bytes == 0
-
-
-def test_the_frame_after_a_large_one_is_read_in_place() -> None:
-    memory = MemoryPool(64 * MIB, MIB)
-    assert memory.expect_large(1_000_000) is memory.whole, "there is no spare yet"
-    first = Owner(memory, 1_000_000)
-    first.fill_all()
-    first.finish()
-    window = memory.expect_large(1_000_000)
-    assert len(window) == 4 + 1_000_000
-    window[:8] = (900_000).to_bytes(4) + b"like"
-    frame = memory.allocate_expected(8)
-    assert frame is not None
-    assert frame.mapping is first.buffer.mapping
-    assert bytes(frame.view[:4]) == b"like"
-    assert (frame.filled, frame.granted, len(frame.view)) == (4, 900_000, 900_000)
-    assert memory.held_bytes == memory.used_bytes >= 1_000_000
-
-
-def test_what_is_not_like_the_large_frame_before_is_left_to_the_scratch_s_way() -> None:
-    memory = MemoryPool(64 * MIB, MIB)
-    first = Owner(memory, 1_000_000)
-    first.fill_all()
-    first.finish()
-    window = memory.expect_large(1_000_000)
-    spare = memory.used_bytes
-    for size, arrived in ((1_000_000, 3), (100, 50), (40_000, 40_005), (MIB + 1, 8), (-1, 8)):
-        window[:4] = size.to_bytes(4, signed=True)
-        assert memory.allocate_expected(arrived) is None
-        assert memory.used_bytes == spare
-        assert memory.held_bytes == 0

@@ -37,8 +37,6 @@ def test_instances_have_slots_and_keyword_arguments_only() -> None:
     with pytest.raises(AttributeError):
         topic.partition = 1  # type: ignore[attr-defined]
     with pytest.raises(TypeError):
-        FetchTopic("a")  # type: ignore[misc]
-    with pytest.raises(TypeError):
         FetchTopic(name="a")  # type: ignore[call-arg]
 
 

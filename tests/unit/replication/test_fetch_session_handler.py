@@ -8,7 +8,6 @@ import pytest
 from unit.log.making import NOW_MS, batch, open_log
 
 from minikafka.metadata.topic_image import PartitionImage
-from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
 from minikafka.replication.follower.fetch_session_handler import FetchSessionHandler
@@ -135,36 +134,3 @@ def test_pauses_double_up_to_the_limit(fetch_states: list[PartitionFetchState]) 
         one.pause(0, 20, 1000)
         pauses.append(one.resume_ms)
     assert pauses == [20, 40, 80, 160, 320, 640, 1000, 1000]
-
-
-def test_a_move_of_one_partition_is_encoded_in_place(
-    fetch_states: list[PartitionFetchState],
-) -> None:
-    """Exactly as the general way would, and only then."""
-    general, session = FetchSessionHandler(), FetchSessionHandler()
-    for each_session in (general, session):
-        for each in fetch_states:
-            each_session.add(each)
-        assert each_session.single_partition_fetch(fetch_request(), 1000) is None
-        ask(each_session)
-        each_session.handle_response(FetchResponse(session_id=77, responses=[]))
-        # Nothing has changed.
-        assert each_session.single_partition_fetch(fetch_request(), 1000) is None
-    for _ in range(3):
-        fill(fetch_states[1], 2, epoch=4)
-        general.add(fetch_states[1])
-        session.add(fetch_states[1])
-        request = fetch_request()
-        request.max_wait_ms, request.min_bytes, request.max_bytes = 500, 1, 10_000
-        single = session.single_partition_fetch(request, 1000)
-        assert single is not None
-        general.fill(request, 1000)
-        for version in range(15, 19):
-            body = encode(request, version)
-            assert single == body
-        for each_session in (general, session):
-            each_session.handle_response(FetchResponse(session_id=77, responses=[]))
-    session.remove(fetch_states[0].key)
-    session.add(fetch_states[1])
-    assert session.single_partition_fetch(fetch_request(), 1000) is None
-    assert named(ask(session)) == [(1, 6, 4)]

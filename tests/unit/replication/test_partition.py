@@ -10,6 +10,7 @@ from unit.log.making import NOW_MS, batch, open_log
 from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
+from minikafka.replication.appended import Appended
 from minikafka.replication.partition import Partition
 from minikafka.replication.reading import diverging_epoch
 
@@ -137,7 +138,7 @@ def test_a_duplicate_waits_for_its_own_end(make: Any) -> None:
     append(partition, 3, producer=(7, 0, 0), timestamp=NOW_MS)
     append(partition, 2, producer=(7, 0, 3))
     again = append(partition, 3, producer=(7, 0, 0), timestamp=NOW_MS)
-    assert again == (0, NOW_MS + 2, 0, 3)
+    assert again == Appended(0, NOW_MS + 2, 0, 3)
     assert partition.log.log_end_offset == 5
     code = refusal(append, partition, producer=(7, 0, 9))
     assert code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER

@@ -2,8 +2,10 @@
 
 import asyncio
 import uuid
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from unit.log.making import open_log
@@ -38,6 +40,28 @@ class Parked:
     def fail(self, error: KafkaError) -> None:
         self.events.append(error.code.name)
         self.purgatory.release(self)
+
+
+class ManualLoop:
+    """The time and the timers of a loop."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.timers: dict[Callable[[], None], float] = {}
+
+    def time(self) -> float:
+        return self.now
+
+    def call_later(self, delay: float, callback: Callable[..., None], *args: object) -> object:
+        self.timers[timer := partial(callback, *args)] = self.now + delay
+        return SimpleNamespace(cancel=lambda: self.timers.pop(timer, None))
+
+    def run_until(self, end: float) -> None:
+        while self.timers and min(self.timers.values()) <= end:
+            timer = min(self.timers, key=self.timers.__getitem__)
+            self.now = self.timers.pop(timer)
+            timer()
+        self.now = end
 
 
 @pytest.fixture
@@ -139,3 +163,28 @@ async def test_a_failure_is_logged_and_told_to_the_one_that_failed(
     assert late.events == ["expired", "UNKNOWN_SERVER_ERROR"]
     assert len(purgatory) == 0
     assert [record.getMessage() for record in caplog.records] == ["Parked failed"] * 2
+
+
+def test_each_expires_at_its_own_deadline_though_they_share_a_timer() -> None:
+    loop = ManualLoop()
+    purgatory = Purgatory(loop)  # type: ignore[arg-type]
+    first, second, third, short = (Parked(purgatory) for _ in range(4))
+    for waiting in (first, second, third):
+        purgatory.park(waiting, 500)
+        loop.run_until(loop.now + 0.1)
+    purgatory.park(short, 50)
+    purgatory.release(first)
+    for now, expired in ((0.34, []), (0.59, [short]), (0.61, [second, short])):
+        loop.run_until(now)
+        assert [each for each in (first, second, third, short) if each.events] == expired
+    loop.run_until(0.71)
+    assert (third.events, len(purgatory), loop.timers) == (["expired"], 0, {})
+
+
+def test_waits_of_ever_new_lengths_leave_few_timers_behind() -> None:
+    loop = ManualLoop()
+    purgatory = Purgatory(loop)  # type: ignore[arg-type]
+    for wait_ms in range(10**9, 10**9 + 1000):
+        purgatory.park(waiting := Parked(purgatory), wait_ms)
+        purgatory.release(waiting)
+    assert len(loop.timers) <= 32

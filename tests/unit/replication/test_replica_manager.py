@@ -26,9 +26,9 @@ def append(partition: Any, count: int = 1) -> None:
     partition.append(made, read_header(made), acks=1, wall_ms=0)
 
 
-def code_of(broker: Any, topic: str, index: int = 0, topic_id: uuid.UUID = ZERO_UUID) -> int:
+def code_of(broker: Any, topic: str, index: int = 0) -> int:
     with pytest.raises(KafkaError) as refused:
-        broker.replicas.resolve(topic, topic_id, index)
+        broker.replicas.partition(topic, index)
     return refused.value.code
 
 
@@ -39,9 +39,9 @@ def names(broker: Any, number: int = 0) -> list[str]:
 async def test_a_new_topic_is_there_at_once(broker: Any) -> None:
     topic_id = broker.create("orders", 3)
     for index in range(3):
-        partition = broker.replicas.resolve("orders", ZERO_UUID, index)
+        partition = broker.replicas.find("orders", ZERO_UUID, index)
         assert partition.is_leader
-        assert broker.replicas.resolve("", topic_id, index) is partition
+        assert broker.replicas.find("", topic_id, index) is partition
     assert names(broker) == ["orders-0", "orders-1", "orders-2"]
     assert len(broker.replicas) == 3
 
@@ -51,8 +51,8 @@ async def test_what_is_not_there_is_named_differently(broker: Any) -> None:
     broker.create("elsewhere", replicas=(2,))
     assert code_of(broker, "unknown") == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert code_of(broker, "orders", 1) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    assert code_of(broker, "", 1, topic_id) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    assert code_of(broker, "", 0, uuid.UUID(int=9)) == ErrorCode.UNKNOWN_TOPIC_ID
+    assert broker.replicas.find("", topic_id, 1) is None
+    assert broker.replicas.find("orders", uuid.UUID(int=9), 0) is None
     assert code_of(broker, "elsewhere") == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
@@ -64,7 +64,7 @@ async def test_many_new_replicas_do_not_stop_the_loop(broker: Any) -> None:
     while (made := len(broker.replicas)) < 2 * count:
         await asyncio.sleep(0)
         assert made < len(broker.replicas) <= made + LOGS_PER_TURN
-    assert broker.replicas.resolve("wide", ZERO_UUID, count - 1).is_leader
+    assert broker.replicas.find("wide", ZERO_UUID, count - 1).is_leader
 
 
 async def test_each_change_does_not_add_a_turn_of_its_own() -> None:
@@ -103,7 +103,7 @@ async def test_a_topic_made_anew_within_one_change_starts_empty(broker: Any) -> 
     assert old.retired
     assert new.log.log_end_offset == 0
     assert new.topic_id == broker.image.topics["orders"].topic_id
-    assert code_of(broker, "", 0, old.topic_id) == ErrorCode.UNKNOWN_TOPIC_ID
+    assert broker.replicas.find("", old.topic_id, 0) is None
 
 
 async def test_nothing_keeps_a_deleted_partition(broker: Any) -> None:
@@ -199,7 +199,7 @@ async def test_a_failed_directory_takes_only_its_own_partitions(two_disks: Any) 
         if index in lost:
             assert code_of(two_disks, "orders", index) == ErrorCode.KAFKA_STORAGE_ERROR
         else:
-            assert two_disks.replicas.resolve("orders", ZERO_UUID, index).is_leader
+            assert two_disks.replicas.find("orders", ZERO_UUID, index).is_leader
     await first.close(clean=False)
 
 

@@ -30,7 +30,7 @@ THROUGH_OTHERS = {
 
 #: modules that get the settings in effect from `DynamicBrokerConfig.follow`
 RECONFIGURED = {
-    "api/listeners.py",
+    "network/listeners.py",
     "broker/server.py",
     "replication/storage/alter_log_dirs.py",
     "replication/follower/fetcher_manager.py",

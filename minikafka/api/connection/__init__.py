@@ -1,0 +1,1 @@
+"""What a connection begins with: ApiVersions and SASL."""

@@ -1,0 +1,39 @@
+"""The controller's commands (`controller/commands.py`) as clients and nodes ask for them.
+
+On the clients' listeners this broker passes them on and hands the answer back, which comes when the
+decision is committed. On the controllers' listener this node decides, or says NOT_CONTROLLER.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from minikafka.controller.commands import COMMANDS
+from minikafka.controller.refusals import error_text
+from minikafka.dispatch.context import NodeContext
+from minikafka.dispatch.handlers import handles, refuse_with_error_code
+from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.schema import fields_of
+from minikafka.protocol.types import Message
+
+
+def refuse_command(context: NodeContext, request: Message, error: KafkaError) -> Message:
+    """The error of the whole, and of each element where the response has such."""
+    refuse_elements = COMMANDS[ApiKey(request.api_key)].refusal
+    if refuse_elements is None:
+        return refuse_with_error_code(context, request, error)
+    response: Any = response_class(request.api_key)()
+    for field in fields_of(type(response)):
+        if field.name == "error_code" and field.in_version(context.version):
+            response.error_code = int(error.code)
+        elif field.name == "error_message":
+            response.error_message = error_text(error)
+    refuse_elements(request, response, error)
+    return response  # type: ignore[no-any-return]  # the class is known by its key alone
+
+
+@handles(*COMMANDS, refusal=refuse_command)
+async def ask_controller(context: NodeContext, request: Message) -> Message:
+    """The active controller's answer; KafkaError when it refuses the request as a whole."""
+    return await context.ask_controller(request)

@@ -1,1 +1,0 @@
-"""Fetch: its handler, and the shorter ways of requests that repeat their bytes (ADR 5)."""

@@ -1,0 +1,1 @@
+"""Writing and reading partitions: Produce, Fetch, ListOffsets, OffsetForLeaderEpoch."""

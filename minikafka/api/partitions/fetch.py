@@ -1,0 +1,152 @@
+"""Fetch (key 1, v4-18): batches of the log, at once or when there are enough.
+
+v5 log start offset · v7 sessions (KIP-227) · v9 leader epoch of the client (KIP-320) · v10 zstd ·
+v11 rack (KIP-392) · v12 last fetched epoch and divergence (KIP-595) · v13 topic ids (KIP-516) ·
+v15 replica state · v16 node endpoints (KIP-951) · v17, v18 fields of the metadata quorum.
+
+Here a request becomes partitions and their results an answer. What may be read is decided by
+`replication.reading`, when there is enough by `replication.delayed_fetch`. An answer carries whole
+regions of segment files; nothing of a batch is decoded.
+"""
+
+from __future__ import annotations
+
+from minikafka.api.partitions.leader_hints import add_leader_hints
+from minikafka.dispatch.context import RequestContext
+from minikafka.dispatch.handlers import handles
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.fetch import (
+    AbortedTransaction,
+    EpochEndOffset,
+    FetchableTopicResponse,
+    FetchRequest,
+    FetchResponse,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionData,
+)
+from minikafka.replication.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
+from minikafka.replication.fetched_partitions import CONSUMER, FetchedPartitions, PartitionFetch
+from minikafka.replication.partition import NO_EPOCH
+from minikafka.replication.reading import FetchParams, PartitionRead
+
+READ_UNCOMMITTED = 0
+READ_COMMITTED = 1
+_SESSION_ERRORS = (
+    ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
+    ErrorCode.INVALID_FETCH_SESSION_EPOCH,
+    ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
+)
+_VERSION_OF_TOPIC_IDS = 13
+_VERSION_OF_LEADER_HINTS = 16
+
+
+def refuse_fetch(
+    context: RequestContext, request: FetchRequest, error: KafkaError
+) -> FetchResponse:
+    """The error stands at the top (v7+) and, unless it is the session's, at partitions by name."""
+    results: FetchResults = []
+    if error.code not in _SESSION_ERRORS and context.version < _VERSION_OF_TOPIC_IDS:
+        for topic in request.topics:
+            results += [(PartitionFetch(topic, wanted), error) for wanted in topic.partitions]
+    response = _response(context, FetchedPartitions(), results)
+    response.error_code = int(error.code)
+    return response
+
+
+@handles(ApiKey.FETCH, refusal=refuse_fetch)
+def fetch(context: RequestContext, request: FetchRequest) -> None:
+    """Answer at once, or when there is enough."""
+    services, params = context.services, _params(context, request)
+    partitions, is_incremental = services.fetch_sessions.partitions_of(
+        request, params, context.version >= _VERSION_OF_TOPIC_IDS, context.now_ms()
+    )
+
+    def complete(results: FetchResults | KafkaError) -> None:
+        if isinstance(results, KafkaError):
+            context.send_response(refuse_fetch(context, request, results))
+        else:
+            context.send_response(_response(context, partitions, results))
+
+    delayed = DelayedFetch(
+        services.reader, services.purgatory, partitions, params, complete, is_incremental
+    )
+    if delayed.start():
+        context.exchange.when_closed(delayed.cancel)
+
+
+def _params(context: RequestContext, request: FetchRequest) -> FetchParams:
+    """All but the partitions. Raises KafkaError -1 for an unknown isolation level, as Kafka."""
+    if request.isolation_level not in (READ_UNCOMMITTED, READ_COMMITTED):
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
+    replica_id, broker_epoch = max(request.replica_id, CONSUMER), NO_EPOCH
+    state = request.replica_state  # where a replica names itself since v15
+    if state is not None:
+        broker_epoch = state.replica_epoch
+        replica_id = state.replica_id if state.replica_id >= 0 else replica_id
+    max_bytes = min(request.max_bytes, context.services.settings.fetch_max_bytes)
+    return FetchParams(
+        context.version,
+        request.max_wait_ms,
+        min(request.min_bytes, max_bytes),  # KIP-541
+        max_bytes,
+        replica_id,
+        broker_epoch,
+        request.isolation_level == READ_COMMITTED,
+        request.rack_id,
+    )
+
+
+def _response(
+    context: RequestContext, partitions: FetchedPartitions, results: FetchResults
+) -> FetchResponse:
+    """The whole response, with the way to leaders that have moved."""
+    topics: dict[object, FetchableTopicResponse] = {}
+    failed = []
+    for fetch, result in results:
+        key = fetch.topic_id.int or fetch.topic
+        topic = topics.get(key)
+        if topic is None:
+            topic = topics[key] = FetchableTopicResponse(
+                topic=fetch.topic, topic_id=fetch.topic_id, partitions=[]
+            )
+        data = _partition_data(fetch.index, result)
+        topic.partitions.append(data)
+        if data.error_code:
+            failed.append((fetch, data))
+    response = FetchResponse(session_id=partitions.session_id, responses=list(topics.values()))
+    if failed and context.version >= _VERSION_OF_LEADER_HINTS:
+        endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
+        if partitions.replica_id == CONSUMER:  # A replica has its leaders from the metadata.
+            response.node_endpoints = endpoints
+    return response
+
+
+def _partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
+    """One partition of a response."""
+    if isinstance(result, KafkaError):
+        return PartitionData(
+            partition_index=index,
+            error_code=int(result.code),
+            high_watermark=-1,
+            records=b"",
+            aborted_transactions=[] if result.code in UNRESOLVED else None,
+        )
+    data = PartitionData()  # filled in, which is faster than keywords
+    data.partition_index = index
+    data.high_watermark = result.high_watermark
+    data.last_stable_offset = result.last_stable_offset
+    data.log_start_offset = result.log_start_offset
+    data.preferred_read_replica = result.preferred_replica
+    data.records = result.records
+    data.aborted_transactions = None
+    if result.diverging is not None:
+        epoch, end_offset = result.diverging
+        data.diverging_epoch = EpochEndOffset(epoch=epoch, end_offset=end_offset)
+    if result.aborted is not None:
+        data.aborted_transactions = [
+            AbortedTransaction(producer_id=aborted.producer_id, first_offset=aborted.first_offset)
+            for aborted in result.aborted
+        ]
+    return data

@@ -1,0 +1,106 @@
+"""One request as its handler sees it: header, connection, the services, the way of the response."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from struct import Struct
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.types import Message
+
+if TYPE_CHECKING:
+    from minikafka.network.exchange import Exchange
+    from minikafka.services.node_services import BrokerServices, ControllerServices, NodeServices
+
+_CORRELATION_ID = Struct(">i")
+
+
+class NodeContext:
+    """A request to any listener."""
+
+    __slots__ = (
+        "api_key",
+        "client_id",
+        "correlation_id",
+        "encode",
+        "exchange",
+        "response_header_version",
+        "services",
+        "version",
+    )
+
+    def __init__(
+        self,
+        services: NodeServices,
+        exchange: Exchange,
+        api_key: ApiKey,
+        version: int,
+        correlation_id: int,
+        client_id: str | None,
+        response_header_version: int,
+        encode: Callable[[Message, Callable[[Any], None]], None],
+    ) -> None:
+        self.services = services
+        self.exchange = exchange
+        self.api_key = api_key
+        self.version = version
+        self.correlation_id = correlation_id
+        self.client_id = client_id
+        self.response_header_version = response_header_version
+        self.encode = encode
+
+    def encode_response(self, response: Message) -> list[Any]:
+        """`response` behind its header, as bytes and regions of files.
+
+        Raises `ProtocolError` when the version asked for cannot hold it.
+        """
+        header = _CORRELATION_ID.pack(self.correlation_id)
+        parts: list[Any] = [header + b"\0" if self.response_header_version else header]
+        self.encode(response, parts.append)
+        return parts
+
+    def send_response(self, response: Message) -> None:
+        """Answer the request; file regions stay regions."""
+        self.exchange.answer(self.encode_response(response))
+
+    def now_ms(self) -> int:
+        """The loop's time: the clock of liveness."""
+        return int(self.services.loop.time() * 1000)
+
+    @property
+    def listener(self) -> str:
+        """Name of the listener the request came in on, which decides the endpoints it is told."""
+        return self.exchange.connection.listener
+
+    @property
+    def local_address(self) -> tuple[str, int]:
+        """(host, port) the client reached this broker by."""
+        return self.exchange.connection.local
+
+    @property
+    def client_host(self) -> str:
+        """The address that the client came from."""
+        return self.exchange.connection.peer[0]
+
+    async def ask_controller(self, request: Message) -> Message:
+        """Have the active controller decide a client's request."""
+        return await self.services.controller.handle(
+            request, self.version, self.client_id, self.client_host
+        )
+
+
+class RequestContext(NodeContext):
+    """A request to the broker."""
+
+    __slots__ = ()
+
+    services: BrokerServices
+
+
+class ControllerContext(NodeContext):
+    """A request to the controller."""
+
+    __slots__ = ()
+
+    services: ControllerServices

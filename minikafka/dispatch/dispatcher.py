@@ -1,0 +1,163 @@
+"""The one gate of a node: every request of every connection passes `Dispatcher.serve`.
+
+It reads the header, checks the version, decodes the request and makes its context, which knows the
+connection. `Dispatcher.handle` then calls the handler and sends the response.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from struct import error as StructError
+from typing import Any
+
+from minikafka.dispatch.context import ControllerContext, NodeContext, RequestContext
+from minikafka.dispatch.handlers import Api, error_response, respond
+from minikafka.dispatch.request_header import read_client_id, unpack_fixed
+from minikafka.network.exchange import Exchange
+from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
+from minikafka.protocol.types import Message
+from minikafka.services.node_services import BrokerServices, ControllerServices
+
+Interceptor = Callable[[Api, Any, Any], None]
+"""Takes a decoded request with its API and context; answers it, or hands it to `handle`."""
+
+
+class Dispatcher:
+    """Serves the frames of one kind of listener: for clients, or for the quorum when its services
+    are the controller's.
+
+    `interceptor`, which only the test kit sets, gets every request in the place of `handle`.
+    """
+
+    __slots__ = ("_advertised", "_apis", "_make_context", "_modules", "interceptor", "services")
+
+    def __init__(
+        self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
+    ) -> None:
+        """`modules` names the module of each served API's handler."""
+        is_controller = isinstance(services, ControllerServices)
+        self.services: Any = services
+        self.interceptor: Interceptor | None = None
+        self._advertised = ADVERTISED_CONTROLLER if is_controller else ADVERTISED_BROKER
+        self._modules = modules
+        self._make_context: type[NodeContext] = (
+            ControllerContext if is_controller else RequestContext
+        )
+        self._apis: dict[int, Api] = {}
+        if isinstance(services, BrokerServices):
+            services.transaction_managers.serve_own_request = self._serve_own_request
+
+    def serve(self, exchange: Exchange, frame: memoryview) -> None:
+        """Decode and handle one request frame (without its size prefix).
+
+        Raises `ProtocolError` for what Kafka answers by closing the connection.
+        """
+        try:
+            key, version, correlation_id, client_id_size = unpack_fixed(frame)
+        except StructError as error:
+            raise ProtocolError(f"a request of {len(frame)} bytes has no header") from error
+        api = self._apis.get(key) or self._load(key)
+        codec = api.codecs.get(version)
+        if codec is None:
+            if not api.min_version <= version <= api.max_version:
+                if key != ApiKey.API_VERSIONS:
+                    raise ProtocolError(f"{api.key.name} version {version} is not served")
+                self._refuse_version(api, exchange, correlation_id)
+                return
+            codec = api.codec(version)
+        decode, encode, request_header, response_header = codec
+        client_id, position = read_client_id(frame, client_id_size, request_header)
+        context = self._make_context(
+            self.services,
+            exchange,
+            api.key,
+            version,
+            correlation_id,
+            client_id,
+            response_header,
+            encode,
+        )
+        request, _ = decode(frame, position)
+        (self.interceptor or self.handle)(api, context, request)
+
+    def handle(self, api: Api, context: NodeContext, request: Message) -> None:
+        """Call the handler, and send what it returns, now or when that is ready."""
+        try:
+            result = api.handler(context, request)
+        except Exception as error:
+            if _is_clients_fault(error):
+                raise
+            result = error_response(context, request, api.refusal, error)
+        if isinstance(result, Message):
+            respond(context, request, result, api.refusal)
+        elif result is not None:
+            waiting = self._await(api, context, request, result)
+            self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
+
+    def _serve_own_request(self, request: Message, on_response: Callable[[Message], None]) -> None:
+        """Answer this broker itself, without connection or codec, perhaps before this returns."""
+        api = self._apis.get(request.api_key) or self._load(request.api_key)
+        context = _OwnRequest(self.services, api, on_response)
+        try:
+            result = api.handler(context, request)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
+            result = error_response(context, request, api.refusal, error)
+        assert not isinstance(result, Awaitable), "coordinators and leaders answer without tasks"
+        if result is not None:
+            on_response(result)
+
+    def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:
+        """ApiVersions, which must be answered in any version, in the body of version 0."""
+        encode = api.codec(0)[1]
+        context = self._make_context(
+            self.services, exchange, api.key, 0, correlation_id, None, 0, encode
+        )
+        response = api.refusal(context, None, KafkaError(ErrorCode.UNSUPPORTED_VERSION))
+        assert response is not None, "its refusal always answers"
+        context.send_response(response)
+
+    def _load(self, key: int) -> Api:
+        if key not in self._modules:
+            raise ProtocolError(f"api key {key} is not served here")
+        name = ApiKey(key)
+        api = self._apis[key] = Api(name, self._advertised[name], self._modules[name])
+        return api
+
+    async def _await(
+        self, api: Api, context: NodeContext, request: Message, result: Awaitable[Message | None]
+    ) -> None:
+        response: Message | None
+        try:
+            response = await result
+        except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
+            if _is_clients_fault(error):
+                context.exchange.close(str(error))
+                return
+            response = error_response(context, request, api.refusal, error)
+        if response is not None:
+            respond(context, request, response, api.refusal)
+
+
+class _OwnRequest(RequestContext):
+    """In the newest version, as between brokers of one release."""
+
+    def __init__(
+        self, services: BrokerServices, api: Api, on_response: Callable[[Message], None]
+    ) -> None:
+        self.services = services
+        self.api_key = api.key
+        self.version = api.max_version
+        self.client_id = None
+        self._on_response = on_response
+
+    def send_response(self, response: Message) -> None:
+        """Hand the response over as it is."""
+        self._on_response(response)
+
+
+def _is_clients_fault(error: Exception) -> bool:
+    """Whether Kafka would close the connection: what the client sent cannot be understood. What we
+    made and cannot be written is our own fault.
+    """
+    return isinstance(error, ProtocolError) and not isinstance(error, UnencodableMessage)

@@ -1,0 +1,47 @@
+"""The header of a request, read in place: API key, version, correlation id, client id, tags."""
+
+from __future__ import annotations
+
+from struct import Struct
+
+from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.primitives import uvarint
+
+FIXED_BYTES = 10
+"""API key, version, correlation id and the client id's length."""
+unpack_fixed = Struct(">hhih").unpack_from
+
+
+def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[str | None, int]:
+    """The client id of `size` bytes (null has -1), and where the body begins.
+
+    Raises `ProtocolError` when the header passes the end of the frame.
+    """
+    end = FIXED_BYTES + size
+    if size == -1:
+        client_id, end = None, FIXED_BYTES
+    elif size < 0 or end > len(frame):
+        raise ProtocolError(f"a client id of {size} bytes does not fit its request")
+    else:
+        try:
+            client_id = frame[FIXED_BYTES:end].tobytes().decode()
+        except UnicodeDecodeError as error:
+            raise ProtocolError("the client id is not UTF-8") from error
+    if header_version < 2:
+        return client_id, end
+    return client_id, end + 1 if end < len(frame) and not frame[end] else _skip_tags(frame, end)
+
+
+def _skip_tags(frame: memoryview, position: int) -> int:
+    """Position after the tagged fields of header version 2; nobody defines any so far."""
+    try:
+        count, position = uvarint(frame, position + 1, frame[position])
+        for _ in range(count):
+            _, position = uvarint(frame, position + 1, frame[position])
+            size, position = uvarint(frame, position + 1, frame[position])
+            position += size
+    except IndexError:
+        position = len(frame) + 1
+    if position > len(frame):
+        raise ProtocolError("the request ends within the tagged fields of its header")
+    return position

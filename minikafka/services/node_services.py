@@ -1,0 +1,117 @@
+"""What handlers may reach: the parts of this node, each made and owned by its module."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from typing import TYPE_CHECKING, Any
+
+from minikafka.coordinators.group_service import group_coordinators
+from minikafka.coordinators.runtime.interfaces import BrokerParts
+from minikafka.replication.appending import RecordAppender
+from minikafka.replication.reading import PartitionReader
+from minikafka.replication.transaction_verification import TransactionVerification
+from minikafka.services.auto_creation import AutoTopicCreationManager
+from minikafka.services.departed_brokers import DepartedBrokers
+from minikafka.services.producer_ids import ProducerIdManager
+from minikafka.services.transactions.managers import TransactionManagers
+
+if TYPE_CHECKING:
+    from minikafka.metadata.image import MetadataImage, TopicImage
+    from minikafka.quorum.manager import RaftManager
+    from minikafka.replication.fetch_session import FetchSessionCache
+    from minikafka.replication.purgatory import Purgatory
+    from minikafka.replication.replica_manager import ReplicaManager
+    from minikafka.runtime.clock import AgeClock, WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.services.controller import Controller
+    from minikafka.settings.broker import BrokerSettings
+
+
+class NodeServices:
+    """What the handlers of every listener may reach, the controller's among them."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        cluster_id: str,
+        image: MetadataImage,
+        controller: Controller,
+        wall_clock: WallClock,
+        age_clock: AgeClock,
+        random: random.Random,
+        scope: Scope,
+        loop: asyncio.AbstractEventLoop,
+    ) -> None:
+        self.settings = settings
+        self.cluster_id = cluster_id
+        self.image = image
+        self.controller = controller
+        self.wall_clock = wall_clock
+        self.age_clock = age_clock
+        self.random = random
+        self.scope = scope
+        self.loop = loop
+
+    @property
+    def node_id(self) -> int:
+        """This node's id."""
+        return self.settings.node_id
+
+
+class ControllerServices(NodeServices):
+    """What the handlers of the controller's listener may reach.
+
+    Its `controller` only decides in this process: who is not the active controller says so.
+    """
+
+    def __init__(self, quorum: RaftManager, **of_node: Any) -> None:
+        """`of_node`: what `NodeServices` takes."""
+        super().__init__(**of_node)
+        self.quorum = quorum
+
+
+class BrokerServices(NodeServices):
+    """What the handlers of the clients' listeners may reach; one per broker."""
+
+    def __init__(
+        self,
+        *,
+        replicas: ReplicaManager,
+        fetch_sessions: FetchSessionCache,
+        purgatory: Purgatory,
+        **of_node: Any,
+    ) -> None:
+        """`of_node`: what `NodeServices` takes."""
+        super().__init__(**of_node)
+        self.replicas = replicas
+        self.fetch_sessions = fetch_sessions
+        self.purgatory = purgatory
+        self.reader = PartitionReader(replicas, self.image, self.settings)
+        self.appender = RecordAppender(
+            replicas=replicas, purgatory=purgatory, image=self.image, wall_clock=self.wall_clock
+        )
+        self.encoded_topics: dict[object, dict[str, tuple[TopicImage, bytes]]] = {}
+        self.producer_ids = ProducerIdManager(self.node_id, self.image, self.controller, self.scope)
+        self.auto_topic_creation = AutoTopicCreationManager(
+            self.settings, self.controller, self.scope
+        )
+        self.departed_brokers = DepartedBrokers(self.settings, self.image, self.scope)
+        parts = BrokerParts(
+            image=self.image,
+            replicas=replicas,
+            appender=self.appender,
+            purgatory=purgatory,
+            loop=self.loop,
+            wall_clock=self.wall_clock,
+            age_clock=self.age_clock,
+        )
+        self.groups = group_coordinators(self.settings, self.random, parts)
+        self.transaction_managers = TransactionManagers(
+            self.settings, parts, self.scope, self.producer_ids
+        )
+        self.transactions = self.transaction_managers.coordinators
+        self.transaction_verification = TransactionVerification(
+            replicas, self.wall_clock, self.transaction_managers.verifier
+        )

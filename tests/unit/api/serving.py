@@ -1,0 +1,87 @@
+"""A broker that is asked through its dispatcher, and the exchanges that keep its answers."""
+
+import time
+from typing import Any
+
+from harness.peer import framed
+
+from minikafka.api.served_apis import SERVED
+from minikafka.dispatch.dispatcher import Dispatcher
+from minikafka.protocol.apis import (
+    response_class,
+    response_header_version,
+)
+from minikafka.protocol.codec import decode
+from minikafka.protocol.types import Message
+from minikafka.runtime.disk import FileRegion
+
+NOW_MS = int(time.time() * 1000)
+
+
+def frame_of(request: Message, version: int, client_id: str, correlation_id: int = 0) -> memoryview:
+    """The request as a dispatcher gets it."""
+    frame = framed(request, version, correlation_id=correlation_id, client_id=client_id)
+    return memoryview(bytearray(frame[4:]))
+
+
+class Wire:
+    """An exchange that keeps its answer as bytes; None until there is one."""
+
+    class connection:
+        listener = "PLAINTEXT"
+        local = ("127.0.0.1", 9092)
+
+    def __init__(self, request: Message, version: int) -> None:
+        self.kind = type(request).api_key, version
+        self.data: bytes | None = None
+        self.regions = 0
+        self.closed = ""
+
+    def answer(self, parts: Any) -> None:
+        assert self.data is None
+        self.data = b""
+        for part in parts:
+            if isinstance(part, FileRegion):
+                self.regions += 1
+                self.data += part.read(0, part.size)
+                part.release()
+            else:
+                self.data += bytes(part)
+
+    def no_answer(self) -> None:
+        self.answer(())
+
+    def close(self, reason: str) -> None:
+        self.closed = reason
+
+    def when_closed(self, callback: Any) -> None:
+        """Nobody closes this one."""
+
+    def let_produce_pass(self) -> None:
+        """Nobody is behind this one."""
+
+    @property
+    def response(self) -> Any:
+        key, version = self.kind
+        assert self.data
+        start = 4 + response_header_version(key, version)
+        return decode(response_class(key), version, self.data, start)[0]
+
+
+class Broker:
+    """Serves requests with the services of `cluster`."""
+
+    def __init__(self, cluster: Any) -> None:
+        self.cluster = cluster
+        self.dispatcher = Dispatcher(cluster.services, SERVED)
+
+    def send(self, request: Message, version: int, client_id: str = "x") -> Wire:
+        """Send a request; its answer may still be under way."""
+        exchange = Wire(request, version)
+        self.dispatcher.serve(exchange, frame_of(request, version, client_id))  # type: ignore[arg-type]
+        return exchange
+
+    def ask(self, request: Message, version: int, client_id: str = "x") -> Any:
+        """The response that comes at once; None if there is none."""
+        wire = self.send(request, version, client_id)
+        return wire.response if wire.data else None

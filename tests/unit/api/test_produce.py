@@ -1,0 +1,251 @@
+"""What a Produce appends, what it is refused, and what it waits for."""
+
+import uuid
+from errno import EIO, ENOSPC
+from typing import Any
+
+import pytest
+from unit.api.serving import NOW_MS, Broker
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
+from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
+from minikafka.records.builder import build_batch
+from minikafka.runtime.local_file import LocalFile
+
+VERSIONS = range(3, 14)
+ORDERS = uuid.uuid5(uuid.NAMESPACE_DNS, "orders")
+
+
+def request(
+    version: int,
+    topic: str = "orders",
+    index: int = 1,
+    records: bytes | None = None,
+    batch: dict[str, Any] | None = None,
+    **fields: Any,
+) -> ProduceRequest:
+    named: dict[str, Any] = {"name": topic}
+    if version >= 13:
+        named = {"topic_id": uuid.uuid5(uuid.NAMESPACE_DNS, topic)}
+    if records is None:
+        records = build_batch([(NOW_MS, None, b"value", ())], **(batch or {}))
+    data = [PartitionProduceData(index=index, records=records)]
+    topics = [TopicProduceData(**named, partition_data=data)]
+    return ProduceRequest(**({"acks": 1, "timeout_ms": 1000, "topic_data": topics} | fields))
+
+
+def answer_of(response: Any) -> Any:
+    ((answer,),) = [topic.partition_responses for topic in response.responses]
+    return answer
+
+
+def log_end(broker: Broker, index: int = 1) -> int:
+    return broker.cluster.replicas.partition("orders", index).log.log_end_offset
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("acks", [1, -1])
+async def test_what_is_appended(broker: Broker, version: int, acks: int) -> None:
+    for offset in range(3):
+        answer = answer_of(broker.ask(request(version, acks=acks), version))
+        assert (answer.error_code, answer.base_offset) == (0, offset)
+    assert log_end(broker) == 3
+
+
+REFUSED: dict[str, tuple[dict[str, Any], ErrorCode]] = {
+    "acks 2": ({"acks": 2}, ErrorCode.INVALID_REQUIRED_ACKS),
+    "no such partition": ({"index": 7}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    "no batch": ({"records": b""}, ErrorCode.INVALID_RECORD),
+    "an old format": ({"records": bytes(80)}, ErrorCode.CORRUPT_MESSAGE),
+    "damaged": (
+        {"records": build_batch([(NOW_MS, None, b"value", ())])[:-1] + b"\7"},
+        ErrorCode.CORRUPT_MESSAGE,
+    ),
+    "too large": ({"records": build_batch([(0, None, bytes(1 << 21), ())])}, 10),
+    "too old": ({"batch": {"producer_id": 7, "producer_epoch": 0, "base_sequence": -1}}, 87),
+    "a transaction without its id": (
+        {"batch": {"transactional": True, "producer_id": 7, "producer_epoch": 0}},
+        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    ),
+    "an internal topic": ({"topic": "__consumer_offsets"}, ErrorCode.INVALID_TOPIC_EXCEPTION),
+    "led elsewhere": ({"topic": "theirs", "index": 0}, ErrorCode.NOT_LEADER_OR_FOLLOWER),
+    "not here": ({"topic": "foreign", "index": 0}, ErrorCode.NOT_LEADER_OR_FOLLOWER),
+    "damaged and not here": (
+        {"topic": "foreign", "index": 0, "records": b""},
+        ErrorCode.INVALID_RECORD,
+    ),
+}
+
+
+@pytest.mark.parametrize("version", [3, 8, 9, 11, 13])
+@pytest.mark.parametrize("case", REFUSED)
+async def test_what_is_refused(broker: Broker, version: int, case: str) -> None:
+    fields, code = REFUSED[case]
+    broker.cluster.add_topic("__consumer_offsets", 3)
+    broker.cluster.add_topic("theirs", 1, replicas=(2, 1))
+    broker.cluster.add_topic("foreign", 1, replicas=(2,))
+    answer = answer_of(broker.ask(request(version, **fields), version))
+    assert answer.error_code == int(code)
+    assert answer.base_offset == -1
+    assert log_end(broker) == 0
+
+
+@pytest.mark.parametrize("version", [9, 13])
+async def test_an_unknown_topic(broker: Broker, version: int) -> None:
+    answer = answer_of(broker.ask(request(version, "nothing"), version))
+    assert answer.error_code == (100 if version == 13 else 3)
+
+
+@pytest.mark.parametrize("version", [7, 13])
+async def test_the_admin_client_may_write_to_internal_topics(broker: Broker, version: int) -> None:
+    broker.cluster.add_topic("__consumer_offsets", 3)
+    asked = request(version, "__consumer_offsets")
+    assert answer_of(broker.ask(asked, version, "x")).error_code == 17
+    assert answer_of(broker.ask(asked, version, "__admin_client")).error_code == 0
+    assert answer_of(broker.ask(asked, version, "x")).error_code == 17
+
+
+@pytest.mark.parametrize("version", [9, 13])
+async def test_sequences(broker: Broker, version: int) -> None:
+    def send(sequence: int, epoch: int = 1) -> tuple[int, int]:
+        batch = {"producer_id": 7, "producer_epoch": epoch, "base_sequence": sequence}
+        answer = answer_of(broker.ask(request(version, batch=batch), version))
+        return answer.error_code, answer.base_offset
+
+    assert [send(0), send(1), send(0), send(5), send(2, epoch=0)] == [
+        (0, 0),
+        (0, 1),
+        (0, 0),
+        (int(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER), -1),
+        (int(ErrorCode.INVALID_PRODUCER_EPOCH), -1),
+    ]
+    assert log_end(broker) == 2
+
+
+class Coordinator:
+    """Agrees to every transaction."""
+
+    def add_or_verify(self, *question: Any) -> None:
+        question[-1]({})
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("transactional_id", ["t", "t" * 126, "t" * 127, "t" * 300])
+async def test_transactions(broker: Broker, version: int, transactional_id: str) -> None:
+    """Only the first batch needs the coordinator."""
+    broker.cluster.services.transaction_verification.verifier = Coordinator()
+
+    def send(sequence: int, **fields: Any) -> tuple[int, int]:
+        batch = {"producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
+        batch |= {"transactional": True} | fields
+        asked = request(version, batch=batch, transactional_id=transactional_id)
+        answer = answer_of(broker.ask(asked, version))
+        return answer.error_code, answer.base_offset
+
+    assert [send(number) for number in (0, 1, 2, 1)] == [(0, 0), (0, 1), (0, 2), (0, 1)]
+    assert send(9) == (int(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER), -1)
+    assert send(3, transactional=False) == (int(ErrorCode.INVALID_TXN_STATE), -1)
+
+
+async def test_below_the_minimum_isr(broker: Broker) -> None:
+    broker.cluster.configure("orders", "min.insync.replicas", "2")
+    assert answer_of(broker.ask(request(12, acks=-1), 12)).error_code == 19
+    assert answer_of(broker.ask(request(12, acks=1), 12)).error_code == 0
+
+
+@pytest.mark.parametrize("errno", [ENOSPC, EIO])
+@pytest.mark.parametrize("version", [7, 13])
+async def test_a_failed_write_is_not_repeated(
+    broker: Broker, version: int, errno: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A full disk leaves the partition online: nobody may append the batch a second time."""
+    writes = []
+
+    def fail(self: LocalFile, buffers: Any) -> int:
+        writes.append(self)
+        raise OSError(errno, "no luck")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(LocalFile, "append", fail)
+        answer = answer_of(broker.ask(request(version), version))
+    assert (answer.error_code, answer.log_start_offset) == (56, -1)
+    assert len(writes) == 1
+    assert log_end(broker) == 0
+    assert len(broker.cluster.replicas.failed) == 1
+
+
+async def test_a_partition_that_has_left_is_looked_up_again(broker: Broker) -> None:
+    assert answer_of(broker.ask(request(12), 12)).error_code == 0
+
+    def leave(cluster: Any) -> None:
+        cluster.replicas.partitions.pop(("orders", 1)).retire()
+
+    leave(broker.cluster)
+    assert answer_of(broker.ask(request(12), 12)).error_code == 6
+    broker.cluster.replay(RemoveTopicRecord(topic_id=ORDERS))
+    assert answer_of(broker.ask(request(12), 12)).error_code == 3
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("end", ["replicated", "late", "not the leader", "below the minimum"])
+async def test_what_waits_for_replicas(broker: Broker, version: int, end: str) -> None:
+    def change(**fields: Any) -> None:
+        record = PartitionChangeRecord(topic_id=ORDERS, partition_id=1, **fields)
+        broker.cluster.replay(record)
+
+    change(isr=[1, 2])
+    wire = broker.send(request(version, acks=-1), version)
+    assert wire.data is None
+    if end == "not the leader":
+        change(leader=2)
+    elif end != "late":
+        broker.cluster.replicas.partition("orders", 1).follower_fetched(2, 1)
+    if end == "below the minimum":
+        broker.cluster.configure("orders", "min.insync.replicas", "2")
+        change(isr=[1])
+
+    def settle(cluster: Any) -> None:
+        for delayed in list(cluster.replicas.partition("orders", 1).waiting_produces):
+            delayed.try_complete()
+        cluster.services.purgatory.expire_all()
+
+    settle(broker.cluster)
+    code = {"replicated": 0, "late": 7, "not the leader": 6, "below the minimum": 20}[end]
+    answer = answer_of(wire.response)
+    assert (answer.error_code, answer.base_offset) == (code, 0)
+
+
+@pytest.mark.parametrize("version", [7, 13])
+async def test_without_acks_an_error_closes_the_connection(broker: Broker, version: int) -> None:
+    assert broker.ask(request(version, acks=0), version) is None
+    assert broker.send(request(version, acks=0, index=7), version).closed
+    assert log_end(broker) == 1
+
+
+async def test_the_first_batch_of_a_transaction_gets_the_log_append_time(broker: Broker) -> None:
+    broker.cluster.configure("orders", "message.timestamp.type", "LogAppendTime")
+    broker.cluster.services.transaction_verification.verifier = Coordinator()
+    batch = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0, "transactional": True}
+    answer = answer_of(broker.ask(request(12, batch=batch, transactional_id="t"), 12))
+    assert answer.error_code == 0
+    assert answer.log_append_time_ms >= NOW_MS
+
+
+async def test_a_waiting_produce_fails_if_a_later_one_finds_its_partition_gone(
+    broker: Broker,
+) -> None:
+    record = PartitionChangeRecord(topic_id=ORDERS, partition_id=1, isr=[1, 2])
+    broker.cluster.replay(record)
+    waiting = broker.send(request(12, acks=-1), 12)
+    gone = broker.cluster.replicas.partitions.pop(("orders", 1))
+    gone.retire()
+    assert answer_of(broker.ask(request(12, acks=-1), 12)).error_code == 6
+    (delayed,) = gone.waiting_produces
+    delayed.try_complete()
+    assert answer_of(waiting.response).error_code == 6
