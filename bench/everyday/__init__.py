@@ -32,4 +32,5 @@ def all_loads() -> list[Load]:
         Load("bulk-lz4", FranzGo(1, 0, records=1_200_000, lz4=True), 0.47),
         Load("bulk-librdkafka", Librdkafka(records=750_000), 1.0),
         Load("perf-test", PerfTest(records=200_000, record_bytes=1024), cpu_ratio_below=1.0),
+        Load("perf-test-100b", PerfTest(records=1_000_000, record_bytes=100), cpu_ratio_below=1.0),
     ]

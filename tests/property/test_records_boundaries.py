@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 from unit.records.raw import record, varint
 
 from minikafka.records.boundaries import offsets_in_order, read_record, walk_records
+from minikafka.records.repeats import without_repeats
 from minikafka.records.varint import MalformedRecordError, read_varlong
 from minikafka.records.varint import varint as fast
 
@@ -32,7 +33,7 @@ def plainly(data: bytes, count: int) -> Outcome:
 
 def compare(data: bytes, count: int) -> None:
     try:
-        found: Outcome = walk_records(memoryview(b"-" + data)[1:], count)
+        found: Outcome = walk_records(*without_repeats(memoryview(b"-" + data)[1:], count))
     except MalformedRecordError as error:
         found = f"unreadable length: {error.unreadable_length}"
     assert found == plainly(data, count)
@@ -139,3 +140,16 @@ def test_every_value_of_every_byte_of_a_record(size: int) -> None:
     for at in range(len(first)):
         for byte in range(256):
             compare(first[:at] + bytes([byte]) + first[at + 1 :] + second, 2)
+
+
+@pytest.mark.parametrize("key", [None, b"key"])
+@pytest.mark.parametrize("index", [0, 1, 63, 64, 99])
+def test_every_bit_of_one_among_records_of_one_size(key: bytes | None, index: int) -> None:
+    records = [record(each, delta=each // 40, key=key, value=b"v" * 70) for each in range(100)]
+    before, one, behind = b"".join(records[:index]), records[index], b"".join(records[index + 1 :])
+    assert without_repeats(before + one + behind, 100)[1] == 3
+    for count in (99, 100, 101):
+        compare(before + one + behind, count)
+    for at in (*range(14), len(one) - 1):
+        for bit in range(8):
+            compare(before + one[:at] + bytes([one[at] ^ 1 << bit]) + one[at + 1 :] + behind, 100)
