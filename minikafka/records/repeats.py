@@ -1,82 +1,71 @@
-"""Spares the walk over records of one size, which is all that load generators send (ADR 26).
+"""Spares the walk over bare values of one size, which is all that load generators send (ADR 26).
 
-Such a body equals a model in every byte but for contents and timestamps. Byte j of all its records
-is one strided slice, so a few slices compare them all. Nothing is accepted or refused here: one
-record for each timestamp is left for `boundaries.walk_records` to judge.
+Such a body equals a model in every byte but for the values and timestamps. Byte j of all its
+records is one strided slice, so a few slices compare them all. Nothing is refused here: whatever
+differs from the model is for `boundaries.walk_records` to judge.
 """
 
 from collections.abc import Callable
 from functools import lru_cache
 from operator import itemgetter
-from typing import NamedTuple
 
 from minikafka.protocol.types import Buffer
-from minikafka.records.boundaries import read_record
-from minikafka.records.varint import varint
+from minikafka.records.boundaries import FIRST_OF_LENGTH, SECOND_OF_LENGTH, read_record
+from minikafka.records.varint import NULL_LENGTH, varint
 
-_FEWEST_RECORDS = 24
-_MOST_BYTES = 2 << 20
+_FEWEST_RECORDS = 8
 _ONE_BYTE_OFFSETS, _TWO_BYTE_OFFSETS = 64, 8192
+_LEAST_RECORD_BYTES = 7
+_DELTA = [(byte >> 1) ^ -(byte & 1) for byte in range(0x80)]
+
+_Model = tuple[Callable[[bytes], object], object, list[slice]]
+"""What cuts the structure out of a body, what that must be, and where the timestamps lie."""
 
 
-class _Model(NamedTuple):
-    """A body of `size` bytes whose `structure(body)` is `expected`.
-
-    Its records lie in `runs` of equal distance, which the width of their offset deltas divides:
-    (where the run begins, the slice of its timestamp deltas).
-    """
-
-    size: int
-    structure: Callable[[bytes], object]
-    expected: object
-    runs: list[tuple[int, slice]]
-
-
-def without_repeats(body: Buffer, count: int) -> tuple[Buffer, int]:
-    """A body and its count of which a walk finds the same; mostly the given ones.
-
-    Raises MalformedRecordError as `read_record` does for the first record.
-    """
-    if not _FEWEST_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) > _MOST_BYTES:
-        return body, count
-    first = read_record(body, 0)
-    if not 0 <= len(body) - count * first.stop <= 2 * count or first.headers_at + 1 < first.stop:
-        return body, count
-    model, data = _model(first.key_length, first.value_length, count), bytes(body)
-    if len(data) != model.size or model.structure(data) != model.expected:
-        return data, count
-    kept = {}
-    for start, column in model.runs:
-        stamps = data[column]
-        if not stamps.isascii():  # of more than one byte
-            return data, count
-        for stamp in set(stamps):
-            at = start + stamps.index(stamp) * column.step
-            kept[stamp] = data[at : at + column.step]
-    return b"".join(kept.values()), len(kept)
+def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
+    """What `walk_records` would return; None unless the body equals a model."""
+    if not _FEWEST_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) < count * _LEAST_RECORD_BYTES:
+        return None
+    size = FIRST_OF_LENGTH[body[0]] + (SECOND_OF_LENGTH[body[1]] if body[0] >= 0x80 else 0)
+    wider = count - _ONE_BYTE_OFFSETS if count > _ONE_BYTE_OFFSETS else 0
+    if len(body) != count * size + wider or (model := _model(size, count)) is None:
+        return None
+    structure, expected, stamp_columns = model
+    data = bytes(body)
+    stamps = b"".join(map(data.__getitem__, stamp_columns))
+    if structure(data) != expected or not stamps.isascii():
+        return None
+    deltas = sorted(map(_DELTA.__getitem__, set(stamps)))
+    return deltas[-1], deltas[0], True
 
 
 @lru_cache(maxsize=256)
-def _model(key_length: int, value_length: int, count: int) -> _Model:
-    """Of `count` records without headers whose timestamp deltas take one byte."""
-    key_bytes, value_bytes = max(key_length, 0), max(value_length, 0)
-    fields = varint(key_length) + bytes(key_bytes) + varint(value_length) + bytes(value_bytes + 1)
-    body, columns, runs = bytearray(), [], []
-    for offsets in filter(
-        None, (range(count)[:_ONE_BYTE_OFFSETS], range(_ONE_BYTE_OFFSETS, count))
-    ):
+def _model(size: int, count: int) -> _Model | None:
+    """Of `count` records of which the first has `size` bytes; None if no value gives that size."""
+    lengths = range(max(size - _LEAST_RECORD_BYTES - 2, 0), size)
+    value_bytes = next((each for each in lengths if len(_record(0, each)) == size), None)
+    if value_bytes is None:
+        return None
+    body = bytearray()
+    columns: list[slice] = []
+    stamp_columns: list[slice] = []
+    # From offset 64 on, records are a byte longer.
+    for offsets in (range(count)[:_ONE_BYTE_OFFSETS], range(_ONE_BYTE_OFFSETS, count)):
+        if not offsets:
+            break
         start = len(body)
-        for offset in offsets:
-            record = b"\0\0" + varint(offset) + fields
-            body += varint(len(record)) + record
+        body += b"".join([_record(offset, value_bytes) for offset in offsets])
         parts = read_record(body, start)
+        if parts.stop - start != size + (start > 0):
+            return None  # its length has become wider, too
         stamp_at = parts.key_at - len(varint(offsets[0])) - 1
-        head = range(start, parts.value_at - key_bytes)
-        for at in (*head, *range(parts.value_at, parts.headers_at - value_bytes), parts.headers_at):
+        for at in (*range(start, parts.headers_at - value_bytes), parts.headers_at):
             column = slice(at, len(body), parts.stop - start)
-            if at == stamp_at:
-                runs.append((start, column))
-            else:
-                columns.append(column)
+            (stamp_columns if at == stamp_at else columns).append(column)
     structure = itemgetter(*columns)
-    return _Model(len(body), structure, structure(bytes(body)), runs)
+    return structure, structure(bytes(body)), stamp_columns
+
+
+def _record(offset: int, value_bytes: int) -> bytes:
+    fields = b"\0\0" + varint(offset) + NULL_LENGTH + varint(value_bytes) + bytes(value_bytes + 1)
+    return varint(len(fields)) + fields

@@ -59,7 +59,7 @@ from minikafka.records.inspection import (
     strict_records,
     time_without_records,
 )
-from minikafka.records.repeats import without_repeats
+from minikafka.records.repeats import walk_repeats
 from minikafka.records.rules import ProduceRules
 from minikafka.records.varint import MalformedRecordError
 
@@ -268,7 +268,7 @@ def _check_records(
     Raises MalformedRecordError, and InvalidRecordsError for records that the topic refuses.
     """
     count = header.record_count
-    max_delta, min_delta, has_null_key = walk_records(*without_repeats(data, count))
+    max_delta, min_delta, has_null_key = walk_repeats(data, count) or walk_records(data, count)
     if header.attributes & TIMESTAMP_TYPE_BIT:
         # The producer says that all records have the header's time.
         smallest = largest = header.max_timestamp

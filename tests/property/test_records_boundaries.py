@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from unit.records.raw import record, varint
 
 from minikafka.records.boundaries import offsets_in_order, read_record, walk_records
-from minikafka.records.repeats import without_repeats
+from minikafka.records.repeats import walk_repeats
 from minikafka.records.varint import MalformedRecordError, read_varlong
 from minikafka.records.varint import varint as fast
 
@@ -32,11 +32,13 @@ def plainly(data: bytes, count: int) -> Outcome:
 
 
 def compare(data: bytes, count: int) -> None:
+    view = memoryview(b"-" + data)[1:]
     try:
-        found: Outcome = walk_records(*without_repeats(memoryview(b"-" + data)[1:], count))
+        found: Outcome = walk_records(view, count)
     except MalformedRecordError as error:
         found = f"unreadable length: {error.unreadable_length}"
     assert found == plainly(data, count)
+    assert walk_repeats(view, count) in (None, found)
 
 
 @st.composite
@@ -147,9 +149,15 @@ def test_every_value_of_every_byte_of_a_record(size: int) -> None:
 def test_every_bit_of_one_among_records_of_one_size(key: bytes | None, index: int) -> None:
     records = [record(each, delta=each // 40, key=key, value=b"v" * 70) for each in range(100)]
     before, one, behind = b"".join(records[:index]), records[index], b"".join(records[index + 1 :])
-    assert without_repeats(before + one + behind, 100)[1] == 3
+    assert walk_repeats(before + one + behind, 100) == (None if key else (2, 0, True))
     for count in (99, 100, 101):
         compare(before + one + behind, count)
     for at in (*range(14), len(one) - 1):
         for bit in range(8):
             compare(before + one[:at] + bytes([one[at] ^ 1 << bit]) + one[at + 1 :] + behind, 100)
+
+
+@pytest.mark.parametrize("count", [8, 64, 65, 200])
+def test_values_of_one_size_around_each_width_of_a_length(count: int) -> None:
+    for size in (*range(70), *range(8175, 8195)):
+        compare(b"".join(record(n, key=None, value=b"v" * size) for n in range(count)), count)
