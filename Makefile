@@ -92,7 +92,7 @@ test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100
 
 ##@ Measurements
 
-bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML page; about ten minutes
+bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML page; about 25 minutes
 	$(BIN)/python -m bench --report $(BENCH_ARGS)
 
 answers: $(VENV)/.bench  ## renew docs/answers, on a quiet machine; 6 to 14 minutes
