@@ -64,7 +64,7 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
 
 @cache
 def _entries(on_controller: bool) -> list[ApiVersion]:
-    """Made once: they are half of what a new connection costs."""
+    """Made once, for every connection begins by asking for them."""
     served = served_apis(controller=on_controller)
     return [_entry(key, lowest, highest) for key, (lowest, highest) in served.items()]
 
