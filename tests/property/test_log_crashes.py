@@ -23,6 +23,16 @@ async def test_a_crash_at_every_file_operation(every_append: bool) -> None:
     assert cases > 300
 
 
+async def test_a_crash_while_a_reopened_log_is_emptied_below_its_start() -> None:
+    steps = [("append", 0, 0)] * 2 + [
+        ("delete_records", 1, 0),
+        ("stop", 0, 0),
+        ("restart_at", 0, 0),
+    ]
+    _, checks = await every_crash(0, steps, every_append=False)
+    assert checks > 0
+
+
 _STEPS = st.tuples(st.sampled_from(STEPS), st.integers(0, 999), st.integers(0, 999))
 
 

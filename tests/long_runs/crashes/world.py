@@ -54,6 +54,8 @@ class World:
         self.disk = SimDisk(seed)
         self.every_append = every_append
         self.versions: list[list[Stored]] = [[]]
+        # By base offset: what lay below the log start when the log was opened.
+        self.below_start: dict[int, Stored] = {}
         self.promised = 0
         self.start = 0
         self.deleted = 0
@@ -194,7 +196,10 @@ class World:
 
     async def _restart_at(self, first: int, second: int) -> None:
         offset = max(0, self.log.log_end_offset - 20 + first % 40)
-        self.versions.append([])
+        # The start is lowered before the files go, so a crash between shows what they still hold.
+        held = self.below_start | {one.header.base_offset: one for one in self.batches}
+        self.below_start = {}
+        self.versions += [[held[base] for base in sorted(held)], []]
         self.promised = 0
         self.start = min(self.start, offset)
         self.deleted = min(self.deleted, offset)
@@ -269,6 +274,9 @@ class World:
         if clean:
             require(legal[-1] is self.batches, "a clean stop keeps everything")
         check_derived(log, found)
+        self.below_start |= {
+            one.header.base_offset: one for one in legal[-1] if one.header.next_offset <= start
+        }
         # What has been found is the truth from here on.
         self.versions = [[Stored(one) for one in found]]
         self.start = start
