@@ -7,6 +7,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.types import Message
 
 if TYPE_CHECKING:
@@ -82,6 +83,11 @@ class NodeContext:
     def client_host(self) -> str:
         """The address that the client came from."""
         return self.exchange.connection.peer[0]
+
+    @property
+    def principal(self) -> KafkaPrincipal:
+        """Who the client is."""
+        return self.exchange.connection.principal
 
     async def ask_controller(self, request: Message) -> Message:
         """Have the active controller decide a client's request."""

@@ -4,16 +4,19 @@ import logging
 from typing import Protocol
 
 from minikafka.network.mute_state import MUTED
+from minikafka.protocol.principal import KafkaPrincipal
 
 
 class ClientConnection(Protocol):
     """What `Connection` offers to those that it must not import.
 
-    `listener` is the name of the listener, `peer` the client's (host, port).
+    `listener` is the name of the listener, `peer` the client's (host, port), `principal` who
+    its certificate or its login says that it is.
     """
 
     listener: str
     peer: tuple[str, int]
+    principal: KafkaPrincipal
 
     @property
     def local(self) -> tuple[str, int]:

@@ -2,9 +2,6 @@
 
 `RequestReceiver` cuts what comes in into frames and serves them, `ResponseQueue` keeps the answers
 in order, `ResponseSender` sends them, `MuteState` says why nothing may be served or read now.
-
-SASL: what authentication has found out about the client (its principal) belongs to the connection,
-beside `peer`; requests see it as `exchange.connection`.
 """
 
 import asyncio
@@ -27,6 +24,7 @@ from minikafka.network.mute_state import (
 )
 from minikafka.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.network.response_sender import ResponseSender
+from minikafka.protocol.principal import ANONYMOUS
 
 logger = logging.getLogger(__name__)
 
@@ -57,6 +55,7 @@ class Connection(asyncio.BufferedProtocol):
         "listener",
         "mute_state",
         "peer",
+        "principal",
         "quiet_since",
         "receiver",
         "responses",
@@ -71,6 +70,7 @@ class Connection(asyncio.BufferedProtocol):
     def __init__(self, server: ConnectionServer, listener: str) -> None:
         self.listener = listener
         self.peer: tuple[str, int] = ("?", 0)
+        self.principal = ANONYMOUS
         self.quiet_since = 0.0
         self._server = server
         self.mute_state = MuteState()
