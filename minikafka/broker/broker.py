@@ -41,6 +41,8 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.tasks import Scope
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import ControllerServices
 from minikafka.settings.broker import BrokerSettings
 
@@ -50,7 +52,15 @@ RESIGN_TIMEOUT_S = 1.0
 """An election takes a tenth of that, if a majority is up."""
 
 
-_REASONS = (StartError, ListenError, StorageError, LogDirectoryError, CorruptLogError, KafkaError)
+_REASONS = (
+    StartError,
+    SecurityConfigError,
+    ListenError,
+    StorageError,
+    LogDirectoryError,
+    CorruptLogError,
+    KafkaError,
+)
 
 
 class Broker:
@@ -117,7 +127,7 @@ class Broker:
         self._age_clock = self._given_age_clock or AgeClock(loop, self._wall_clock)
         self._purgatory = Purgatory(loop)
         try:
-            _require_supported(self._settings)
+            self._security = NodeSecurity(self._settings)  # before anything is written
             await self._start()
         except _REASONS as error:
             await self._close()
@@ -134,6 +144,7 @@ class Broker:
             assert self._log_directories is not None, "opened with the storage"
             server = self._server = BrokerServer(
                 settings=settings,
+                security=self._security,
                 storage=storage,
                 quorum=quorum,
                 controller=channel,
@@ -174,6 +185,7 @@ class Broker:
             controller=controller,
             random=self._random,
             age_clock=self._age_clock,
+            channel_builder=self._security.to_controllers,
         )
         self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
         quorum.on_publish(self._dynamic_config.publish)
@@ -183,6 +195,7 @@ class Broker:
                 controller,
                 quorum,
                 settings=settings,
+                security=self._security,
                 storage=storage,
                 disk=self._metadata_disk,
                 scope=self._scope,
@@ -252,7 +265,7 @@ class Broker:
     async def _open_storage(self) -> Storage:
         settings, cluster_id = self._settings, self._given_cluster_id
         if cluster_id is None and lacks_cluster_id(settings, self._disk):
-            cluster_id = await find_cluster_id(settings)
+            cluster_id = await find_cluster_id(settings, self._security.to_controllers)
         storage = prepare_storage(
             settings,
             self._disk,
@@ -278,6 +291,7 @@ class Broker:
         """What the services of all listeners have."""
         return {
             "settings": self._settings,
+            "security": self._security,
             "cluster_id": storage.cluster_id,
             "image": image,
             "wall_clock": self._wall_clock,
@@ -303,13 +317,3 @@ class Broker:
     def _fail(self, error: BaseException) -> None:
         if not self.failed.done():
             self.failed.set_exception(error)
-
-
-def _require_supported(settings: BrokerSettings) -> None:
-    """Refuse by name what this version cannot do, before anything is written."""
-    for listener in settings.listeners:
-        if listener.security_protocol != "PLAINTEXT":
-            raise StartError(
-                f"listeners: {listener.address} wants {listener.security_protocol}, and this "
-                "version serves PLAINTEXT only"
-            )

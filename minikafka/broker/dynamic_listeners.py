@@ -11,6 +11,8 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.security.errors import SecurityConfigError
+
 if TYPE_CHECKING:
     from minikafka.broker.lifecycle import BrokerLifecycleManager
     from minikafka.network.listeners import Listeners
@@ -78,7 +80,7 @@ class DynamicListeners:
             listeners.close_port(*ports.pop())  # it cannot be had twice, on other addresses either
         try:
             await listeners.open(listener)
-        except OSError as error:
+        except (OSError, SecurityConfigError) as error:
             logger.error("cannot listen on %s: %s", listener.address, error)
             if former is not None and not ports:
                 await listeners.open(former)

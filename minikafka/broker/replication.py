@@ -24,6 +24,7 @@ def start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManage
         FetcherContext(
             settings=services.settings,
             image=services.image,
+            channel_builder=services.security.to_brokers,
             log_manager=replicas.log_manager,
             storage_failed=replicas.storage_failed,
             purgatory=services.purgatory,

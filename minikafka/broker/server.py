@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from minikafka.quorum.storage import Storage
     from minikafka.replication.partition import Partition
     from minikafka.replication.purgatory import Purgatory
+    from minikafka.security.node import NodeSecurity
     from minikafka.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.broker")
@@ -54,6 +55,7 @@ class BrokerServer:
         self,
         *,
         settings: BrokerSettings,
+        security: NodeSecurity,
         storage: Storage,
         quorum: RaftManager,
         controller: NodeToControllerChannel,
@@ -74,7 +76,7 @@ class BrokerServer:
         self._dynamic_config = dynamic_config
         self._intercept = intercept
         self._services: BrokerServices | None = None
-        self.listeners = Listeners(settings)
+        self.listeners = Listeners(settings, security)
         self._lifecycle = BrokerLifecycleManager(
             settings=settings,
             cluster_id=storage.cluster_id,

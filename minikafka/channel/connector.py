@@ -1,7 +1,7 @@
 """Opens a channel: connects to a broker and agrees on versions (KIP-511)."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from typing import Any, Final, TypeVar
 
@@ -97,11 +97,13 @@ class Connector:
 
     A machine that has lost its power neither answers nor refuses. Whoever learns from the metadata
     that it is gone, or back as another process, need not wait for the connection to time out.
+    `open_channel` is called as the function of that name is.
     """
 
-    __slots__ = ("_attempt", "_reason")
+    __slots__ = ("_attempt", "_open_channel", "_reason")
 
-    def __init__(self) -> None:
+    def __init__(self, open_channel: Callable[..., Awaitable[Channel]] = open_channel) -> None:
+        self._open_channel = open_channel
         self._attempt: asyncio.Timeout | None = None
         self._reason = ""
 
@@ -109,7 +111,9 @@ class Connector:
         """Connect and agree on versions. Raises ConnectFailed, also when it is cancelled."""
         try:
             async with asyncio.timeout(None) as self._attempt:
-                channel = await open_channel(host, port, client_id=client_id, timeout_s=timeout_s)
+                channel = await self._open_channel(
+                    host, port, client_id=client_id, timeout_s=timeout_s
+                )
         except TimeoutError:
             raise ConnectFailed(f"{host}:{port}: {self._reason}") from None
         finally:

@@ -29,7 +29,7 @@ class ControllerConnection:
         self._timeout_s = timeout_s
         self._connecting = asyncio.Lock()
         self._channel: Channel | None = None
-        self._connector = Connector()
+        self._connector = Connector(quorum.channel_builder.open)
         self._is_closed = False
         quorum.on_leader_change(lambda leader_id, epoch: self._disconnect("another one leads"))
 

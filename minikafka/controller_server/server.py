@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from minikafka.quorum.storage import Storage
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.node import NodeSecurity
     from minikafka.services.node_services import ControllerServices
     from minikafka.settings.broker import BrokerSettings
 
@@ -34,6 +35,7 @@ class ControllerServer:
         quorum: RaftManager,
         *,
         settings: BrokerSettings,
+        security: NodeSecurity,
         storage: Storage,
         disk: Disk,
         scope: Scope,
@@ -42,7 +44,7 @@ class ControllerServer:
         self._quorum = quorum
         self._scope = scope
         self.controller = QuorumController(controller, quorum, storage, disk, scope)
-        self.listeners = Listeners(settings)
+        self.listeners = Listeners(settings, security)
         self._liveness = BrokerLiveness(
             node_id=settings.node_id,
             listener_name=settings.inter_broker_listener_name,

@@ -5,16 +5,18 @@ from typing import Protocol
 
 from minikafka.network.mute_state import MUTED
 from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.security.listener import ListenerSecurity
 
 
 class ClientConnection(Protocol):
     """What `Connection` offers to those that it must not import.
 
-    `listener` is the name of the listener, `peer` the client's (host, port), `principal` who
-    its certificate or its login says that it is.
+    `listener` is the name of the listener and `security` what that asks for, `peer` the client's
+    (host, port), `principal` who its certificate or its login says that it is.
     """
 
     listener: str
+    security: ListenerSecurity
     peer: tuple[str, int]
     principal: KafkaPrincipal
 

@@ -25,6 +25,7 @@ from minikafka.network.mute_state import (
 from minikafka.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.network.response_sender import ResponseSender
 from minikafka.protocol.principal import ANONYMOUS
+from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger(__name__)
 
@@ -59,6 +60,7 @@ class Connection(asyncio.BufferedProtocol):
         "quiet_since",
         "receiver",
         "responses",
+        "security",
         "sender",
     )
 
@@ -67,8 +69,11 @@ class Connection(asyncio.BufferedProtocol):
     get_buffer: Callable[[int], memoryview]  # type: ignore[assignment]  # loops name no arguments
     buffer_updated: Callable[[int], None]  # type: ignore[assignment]  # the same
 
-    def __init__(self, server: ConnectionServer, listener: str) -> None:
+    def __init__(
+        self, server: ConnectionServer, listener: str, security: ListenerSecurity = PLAINTEXT
+    ) -> None:
         self.listener = listener
+        self.security = security
         self.peer: tuple[str, int] = ("?", 0)
         self.principal = ANONYMOUS
         self.quiet_since = 0.0

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from minikafka.metadata.image import QuotaEntity
     from minikafka.network.exchange import Exchange, Serve
+    from minikafka.security.node import NodeSecurity
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.listeners import Listener
 
@@ -43,8 +44,9 @@ class ListenError(Exception):
 class Listeners:
     """A server and the ports it has taken. `configured` has its listeners as the settings do."""
 
-    def __init__(self, settings: BrokerSettings) -> None:
+    def __init__(self, settings: BrokerSettings, security: NodeSecurity) -> None:
         self._settings = settings
+        self._security = security
         self._is_accepting = False
         self._ports: dict[str, int] = {}
         self.configured: dict[str, Listener] = {}
@@ -65,10 +67,13 @@ class Listeners:
                 raise ListenError(f"cannot listen on {listener.address}: {error}") from error
 
     async def open(self, listener: Listener) -> None:
-        """Listen there; one that has moved is reached by its former port, too. Raises OSError."""
-        name = listener.name
+        """Listen there; one that has moved is reached by its former port, too.
+
+        Raises OSError, SecurityConfigError.
+        """
+        name, security = listener.name, self._security.of_listener(listener)
         self._ports[name] = await self._server.listen(
-            name, listener.host, listener.port, accept=self._is_accepting
+            name, listener.host, listener.port, security=security, accept=self._is_accepting
         )
         self.configured[name] = listener
 

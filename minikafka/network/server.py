@@ -3,6 +3,8 @@
 import asyncio
 import errno
 import logging
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from minikafka.network.acceptor import WAITING_MAX, Acceptor
@@ -13,6 +15,7 @@ from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
 from minikafka.network.request_receiver import RequestReceiver
+from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger(__name__)
 
@@ -64,19 +67,28 @@ class Server:
 
     # --- listening
 
-    async def listen(self, name: str, host: str, port: int, *, accept: bool = True) -> int:
+    async def listen(
+        self,
+        name: str,
+        host: str,
+        port: int,
+        *,
+        security: ListenerSecurity = PLAINTEXT,
+        accept: bool = True,
+    ) -> int:
         """Listen as `name`, on one more port if it has one; returns the port, which the system
         chooses when `port` is 0.
 
         `host` "" is every interface, IPv4 and IPv6, on one port. Without `accept` the port is only
         taken, and clients are refused until `accept()`. Raises OSError.
         """
+        new_connection = partial(Connection, self, name, security)
         try:
-            listener = await self._bind(name, host, port, accept)
+            listener = await self._bind(new_connection, host, port, accept)
         except OSError as error:
             if host or error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
                 raise
-            listener = await self._bind(name, "0.0.0.0", port, accept)  # no IPv6 here
+            listener = await self._bind(new_connection, "0.0.0.0", port, accept)  # no IPv6 here
         acceptor = self._acceptors.get(name)
         if acceptor is None:
             acceptor = self._acceptors[name] = Acceptor(name, self.quotas, self._enter_late)
@@ -113,13 +125,15 @@ class Server:
             if connection.listener == name:
                 connection.drain()
 
-    async def _bind(self, name: str, host: str, port: int, accept: bool) -> asyncio.Server:
+    async def _bind(
+        self, new_connection: Callable[[], Connection], host: str, port: int, accept: bool
+    ) -> asyncio.Server:
         """With port 0 a loop chooses a port for each address family: insist on one for all."""
         wanted = port
         for attempt in range(_SAME_PORT_TRIES):
             try:
                 listener = await self.loop.create_server(
-                    lambda: Connection(self, name),
+                    new_connection,
                     host or None,
                     wanted,
                     backlog=self.limits.listen_backlog,

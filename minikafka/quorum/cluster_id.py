@@ -14,7 +14,6 @@ import logging
 from typing import TYPE_CHECKING
 from uuid import UUID, uuid5
 
-from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ChannelError
 from minikafka.log.checkpoints import uuid_text
 from minikafka.protocol.messages.describe_cluster import (
@@ -26,6 +25,7 @@ from minikafka.settings.listeners import parse_host_and_port
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from minikafka.security.channel_builder import ChannelBuilder
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.quorum import Voter
 
@@ -37,13 +37,13 @@ _ANSWER_S = 2.0
 _RETRY_S = 0.5
 
 
-async def find_cluster_id(settings: BrokerSettings) -> str:
+async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> str:
     """The id of the cluster that this node is to be a part of; for an empty disk."""
     voters = settings.controller_quorum_voters
     addresses = _controllers(settings)
     is_waiting = False
     while True:
-        found = await _first_answer(addresses, str(settings.node_id))
+        found = await _first_answer(builder, addresses, str(settings.node_id))
         if found is not None:
             return found
         if any(voter.id == settings.node_id for voter in voters):
@@ -70,10 +70,12 @@ def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
     return [address for address in parsed if address is not None]
 
 
-async def _first_answer(addresses: Sequence[tuple[str, int]], client_id: str) -> str | None:
+async def _first_answer(
+    builder: ChannelBuilder, addresses: Sequence[tuple[str, int]], client_id: str
+) -> str | None:
     for host, port in addresses:
         try:
-            found = await _ask(host, port, client_id)
+            found = await _ask(builder, host, port, client_id)
             if found is not None:
                 return found
         except ChannelError as error:
@@ -81,8 +83,8 @@ async def _first_answer(addresses: Sequence[tuple[str, int]], client_id: str) ->
     return None
 
 
-async def _ask(host: str, port: int, client_id: str) -> str | None:
-    channel = await open_channel(host, port, client_id=client_id, timeout_s=_ANSWER_S)
+async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
+    channel = await builder.open(host, port, client_id=client_id, timeout_s=_ANSWER_S)
     try:
         request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
         answer = await channel.call(request, DescribeClusterResponse, _ANSWER_S)

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from minikafka.raft.events import Event
     from minikafka.raft.node import RaftNode
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.channel_builder import ChannelBuilder
 
 _LOG = logging.getLogger("minikafka.quorum")
 
@@ -65,6 +66,7 @@ class RaftDriver:
         replay: MetadataReplay,
         cluster_id: str,
         address_of: Callable[[int], tuple[str, int] | None],
+        channel_builder: ChannelBuilder,
         request_timeout_s: float,
         scope: Scope,
         apply: Callable[[Apply], None],
@@ -91,6 +93,7 @@ class RaftDriver:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.is_open = True
         self._address_of = address_of
+        self._channel_builder = channel_builder
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
@@ -168,6 +171,7 @@ class RaftDriver:
         if self._connected_peers is None:
             self._connected_peers = QuorumPeers(
                 node_id=self._node.node_id,
+                channel_builder=self._channel_builder,
                 timeout_s=self._request_timeout_s,
                 scope=self._scope,
                 address_of=self._address_of,

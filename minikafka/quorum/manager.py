@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.clock import AgeClock, WallClock
     from minikafka.runtime.disk import Disk
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.channel_builder import ChannelBuilder
     from minikafka.settings.broker import BrokerSettings
 
     Publish = Callable[[MetadataImage, MetadataDelta], None]
@@ -62,7 +63,7 @@ _MAJORITY_CHECK_S = 0.1
 
 class RaftManager:
     """One node's part in the quorum: a voter, or (with `controller` None) a broker that only
-    follows. `image` is the committed metadata.
+    follows. `image` is the committed metadata, `channel_builder` connects to controllers.
 
     `disk` is its own (see the module). An OSError of the log is fatal to the node: appending raises
     it, elsewhere it fails a task in `scope`, and whoever waits is told NOT_CONTROLLER.
@@ -79,6 +80,7 @@ class RaftManager:
         controller: ClusterController | None,
         random: Random,
         age_clock: AgeClock,
+        channel_builder: ChannelBuilder,
     ) -> None:
         self._settings = settings
         self._storage = storage
@@ -89,6 +91,7 @@ class RaftManager:
         self.node_id = settings.node_id
         self._random = random
         self._age_clock = age_clock
+        self.channel_builder = channel_builder
         self._replay = MetadataReplay(controller)
         self.image = self._replay.image
         self._published: list[Publish] = []
@@ -182,6 +185,7 @@ class RaftManager:
             replay=self._replay,
             cluster_id=self._storage.cluster_id,
             address_of=self._address_of,
+            channel_builder=self.channel_builder,
             request_timeout_s=self._settings.controller_quorum_request_timeout_ms / 1000,
             scope=self._scope,
             apply=self._apply,

@@ -12,7 +12,6 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.channel.channel import Channel
-from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
 from minikafka.metadata.features import KRAFT_VERSION
 from minikafka.protocol.apis import response_class
@@ -28,6 +27,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.types import Buffer, Message
     from minikafka.raft.effects import SendApiVersions
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.channel_builder import ChannelBuilder
 
     Outcome = Callable[[ResponseReceived | RequestFailed | ApiVersionsReceived], None]
 
@@ -43,12 +43,14 @@ class QuorumPeers:
         self,
         *,
         node_id: int,
+        channel_builder: ChannelBuilder,
         timeout_s: float,
         scope: Scope,
         address_of: Callable[[int], tuple[str, int] | None],
         on_outcome: Outcome,
     ) -> None:
         self._client_id = f"raft-client-{node_id}"
+        self._channel_builder = channel_builder
         self._timeout_s = timeout_s
         self._scope = scope
         self._address_of = address_of
@@ -81,7 +83,7 @@ class QuorumPeers:
     async def _find_kraft_versions(self, asked: SendApiVersions) -> None:
         found = None
         try:
-            channel = await open_channel(
+            channel = await self._channel_builder.open(
                 asked.host, asked.port, client_id=self._client_id, timeout_s=self._timeout_s
             )
         except ChannelError as error:
@@ -103,7 +105,7 @@ class QuorumPeers:
     async def _connect(self, peer: _Peer) -> None:
         host, port = peer.address
         try:
-            channel = await open_channel(
+            channel = await self._channel_builder.open(
                 host, port, client_id=self._client_id, timeout_s=self._timeout_s
             )
         except ConnectFailed as error:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from minikafka.replication.replica_manager import ReplicaManager
     from minikafka.runtime.clock import AgeClock, WallClock
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.node import NodeSecurity
     from minikafka.services.controller import Controller
     from minikafka.settings.broker import BrokerSettings
 
@@ -35,6 +36,7 @@ class NodeServices:
         self,
         *,
         settings: BrokerSettings,
+        security: NodeSecurity,
         cluster_id: str,
         image: MetadataImage,
         controller: Controller,
@@ -45,6 +47,7 @@ class NodeServices:
         loop: asyncio.AbstractEventLoop,
     ) -> None:
         self.settings = settings
+        self.security = security
         self.cluster_id = cluster_id
         self.image = image
         self.controller = controller
@@ -109,7 +112,7 @@ class BrokerServices(NodeServices):
         )
         self.groups = group_coordinators(self.settings, self.random, parts)
         self.transaction_managers = TransactionManagers(
-            self.settings, parts, self.scope, self.producer_ids
+            self.settings, parts, self.scope, self.producer_ids, self.security.to_brokers
         )
         self.transactions = self.transaction_managers.coordinators
         self.transaction_verification = TransactionVerification(

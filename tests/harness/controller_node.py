@@ -26,6 +26,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
+from minikafka.security.node import NodeSecurity
 from minikafka.settings.broker import BrokerSettings
 
 
@@ -87,6 +88,7 @@ class Node:
             new_uuid=lambda: random_uuid(self.random),
         )
         self.age_clock = AgeClock(asyncio.get_running_loop())
+        self.security = NodeSecurity(self.settings)
         self.quorum = RaftManager(
             settings=self.settings,
             storage=self.storage,
@@ -96,6 +98,7 @@ class Node:
             controller=self.controller,
             random=self.random,
             age_clock=self.age_clock,
+            channel_builder=self.security.to_controllers,
         )
         self.host = QuorumController(
             self.controller, self.quorum, self.storage, self.disk, self.scope

@@ -13,6 +13,7 @@ from minikafka.channel.connector import open_channel
 from minikafka.controller_server.node_to_controller import NodeToControllerChannel
 from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.network.listeners import Listeners
+from minikafka.security.channel_builder import ChannelBuilder
 from minikafka.services.node_services import ControllerServices
 from minikafka.settings.listeners import Listener
 
@@ -25,6 +26,7 @@ class KnownLeader:
     def __init__(self, node_id: int) -> None:
         self.node_id = node_id
         self.is_leader = False
+        self.channel_builder = ChannelBuilder()
         self.leader_id = NOBODY
         self.leader_epoch = 0
         self.endpoint: tuple[str, int] | None = None
@@ -56,6 +58,7 @@ class ControllerStage:
         services = ControllerServices(
             quorum=node.quorum,
             settings=node.settings,
+            security=node.security,
             cluster_id=node.storage.cluster_id,
             image=node.quorum.image,
             controller=node.host,
@@ -66,7 +69,7 @@ class ControllerStage:
             loop=asyncio.get_running_loop(),
         )
         self.serve = Dispatcher(services, SERVED_BY_CONTROLLER).serve
-        self.listeners = Listeners(node.settings)
+        self.listeners = Listeners(node.settings, node.security)
         self.channels: list[Channel] = []
         self.port = 0
 

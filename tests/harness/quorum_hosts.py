@@ -30,6 +30,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.tasks import Scope
+from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import ControllerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
@@ -90,6 +91,7 @@ class QuorumProcess:
                 random=random,
                 new_uuid=lambda: random_uuid(random),
             )
+        security = NodeSecurity(settings)
         self.quorum = RaftManager(
             settings=settings,
             storage=storage,
@@ -99,6 +101,7 @@ class QuorumProcess:
             controller=self.controller,
             random=random,
             age_clock=self._age_clock,
+            channel_builder=security.to_controllers,
         )
         self._listeners: Listeners | None = None
         if self.controller is not None:
@@ -106,6 +109,7 @@ class QuorumProcess:
                 self.controller, self.quorum, storage, metadata_disk, self.scope
             )
             services = ControllerServices(
+                security=security,
                 settings=settings,
                 cluster_id=CLUSTER_ID,
                 image=self.quorum.image,
@@ -118,7 +122,7 @@ class QuorumProcess:
                 quorum=self.quorum,
             )
             self._serve = Dispatcher(services, SERVED_BY_CONTROLLER).serve
-            self._listeners = Listeners(settings)
+            self._listeners = Listeners(settings, security)
 
     async def start(self) -> None:
         """As a node starts: ports, quorum, connections."""

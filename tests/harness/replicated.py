@@ -60,6 +60,7 @@ from minikafka.replication.storage.maintenance import Maintenance
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
+from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import BrokerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.replication import RACK_AWARE
@@ -186,6 +187,7 @@ class Node:
         Maintenance(**parts, wall_clock=wall_clock).start()
         gateway = Gateway(self.world, self)
         services = BrokerServices(
+            security=NodeSecurity(settings),
             cluster_id=CLUSTER_ID,
             image=self.image,
             controller=gateway,
@@ -203,6 +205,7 @@ class Node:
             FetcherContext(
                 settings=settings,
                 image=self.image,
+                channel_builder=services.security.to_brokers,
                 log_manager=replicas.log_manager,
                 storage_failed=replicas.storage_failed,
                 purgatory=purgatory,

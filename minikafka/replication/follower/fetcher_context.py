@@ -13,6 +13,7 @@ from minikafka.replication.storage.log_manager import LogManager
 from minikafka.replication.throttling import ReplicationQuota
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
+from minikafka.security.channel_builder import ChannelBuilder
 from minikafka.settings.broker import BrokerSettings
 
 
@@ -25,6 +26,7 @@ class FetcherContext(NamedTuple):
 
     settings: BrokerSettings
     image: MetadataImage
+    channel_builder: ChannelBuilder
     log_manager: LogManager
     storage_failed: Callable[[Partition, OSError], None]
     purgatory: Purgatory

@@ -37,7 +37,7 @@ class LeaderEndpoint:
         self._timeout_s = context.settings.replica_socket_timeout_ms / 1000
         self.session = FetchSessionHandler()
         self._channel: Channel | None = None
-        self._connector = Connector()
+        self._connector = Connector(context.channel_builder.open)
         # Of the process at the other end.
         self._broker_epoch = -1
         self._is_unreachable = False

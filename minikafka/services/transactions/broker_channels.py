@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from minikafka.channel.channel import Channel
     from minikafka.metadata.image import MetadataImage
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.channel_builder import ChannelBuilder
     from minikafka.settings.broker import BrokerSettings
 
 T = TypeVar("T")
@@ -37,10 +38,16 @@ class BrokerChannels:
     """Owns the connections, by broker id."""
 
     def __init__(
-        self, settings: BrokerSettings, image: MetadataImage, scope: Scope, serve_own: ServeOwn
+        self,
+        settings: BrokerSettings,
+        image: MetadataImage,
+        builder: ChannelBuilder,
+        scope: Scope,
+        serve_own: ServeOwn,
     ) -> None:
         self._settings = settings
         self._image = image
+        self._builder = builder
         self._scope = scope
         self._serve_own = serve_own
         self._connections: dict[int, _Connection] = {}
@@ -56,7 +63,7 @@ class BrokerChannels:
             return
         connection = self._connections.get(broker_id)
         if connection is None:
-            connection = _Connection(broker_id, self._settings, self._image)
+            connection = _Connection(broker_id, self._settings, self._image, self._builder)
             self._connections[broker_id] = connection
         name = f"ask broker {broker_id}"
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
@@ -132,13 +139,19 @@ class BatchedRequests(Generic[T]):
 class _Connection:
     """The connection to one broker; requests share it."""
 
-    def __init__(self, broker_id: int, settings: BrokerSettings, image: MetadataImage) -> None:
+    def __init__(
+        self,
+        broker_id: int,
+        settings: BrokerSettings,
+        image: MetadataImage,
+        builder: ChannelBuilder,
+    ) -> None:
         self._broker_id = broker_id
         self._settings = settings
         self._image = image
         self._broker_epoch = -1
         self._connecting = asyncio.Lock()
-        self._connector = Connector()
+        self._connector = Connector(builder.open)
         self._channel: Channel | None = None
 
     async def call(self, request: Message) -> Message:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from minikafka.metadata.image import MetadataImage
     from minikafka.protocol.types import Message
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.channel_builder import ChannelBuilder
     from minikafka.services.producer_ids import ProducerIdManager
     from minikafka.settings.broker import BrokerSettings
 
@@ -38,9 +39,14 @@ class TransactionManagers:
         broker: BrokerParts,
         scope: Scope,
         producer_ids: ProducerIdManager,
+        channel_builder: ChannelBuilder,
     ) -> None:
         self._channels = BrokerChannels(
-            settings, broker.image, scope, lambda *asked: self.serve_own_request(*asked)
+            settings,
+            broker.image,
+            channel_builder,
+            scope,
+            lambda *asked: self.serve_own_request(*asked),
         )
         self.coordinators: CoordinatorRuntime[TransactionCoordinatorShard] = (
             transaction_coordinators(settings, broker, producer_ids.next, lambda: self.markers)

@@ -54,6 +54,7 @@ from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
+from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import BrokerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.topic import TopicSettings
@@ -241,6 +242,7 @@ class Cluster:
         purgatory = Purgatory(loop)
         self.replicas = Replicas(self.image, settings, directory, purgatory)
         self.services = BrokerServices(
+            security=NodeSecurity(settings),
             settings=settings,
             cluster_id=CLUSTER_ID,
             image=self.image,

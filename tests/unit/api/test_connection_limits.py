@@ -4,6 +4,7 @@ import pytest
 
 from minikafka.network.limits import ListenerLimits
 from minikafka.network.listeners import Listeners, network_limits
+from minikafka.security.node import NodeSecurity
 from minikafka.settings.broker import BrokerSettings
 
 LISTENERS = "ONE://:0,TWO://:0"
@@ -31,7 +32,8 @@ async def test_hosts_are_found_by_name(caplog: pytest.LogCaptureFixture) -> None
         "listeners": "PLAINTEXT://127.0.0.1:0",
         "max.connections.per.ip.overrides": f"localhost:3,{no_name}:4",
     }
-    listeners = Listeners(BrokerSettings.parse(own))
+    settings = BrokerSettings.parse(own)
+    listeners = Listeners(settings, NodeSecurity(settings))
     listeners.limit_addresses({(("ip", "localhost"),): {"connection_creation_rate": 5.0}})
     await listeners.resolve_hosts()
     assert listeners.connections_allowed_from("127.0.0.1") == 3
@@ -41,7 +43,8 @@ async def test_hosts_are_found_by_name(caplog: pytest.LogCaptureFixture) -> None
 
 
 async def test_quotas_of_addresses() -> None:
-    listeners = Listeners(BrokerSettings.parse({}))
+    settings = BrokerSettings.parse({})
+    listeners = Listeners(settings, NodeSecurity(settings))
     rate = {"connection_creation_rate": 5.0}
     listeners.limit_addresses(
         {

@@ -12,6 +12,7 @@ from unit.broker.test_lifecycle import make_lifecycle
 
 from minikafka.broker.dynamic_listeners import DynamicListeners
 from minikafka.network.listeners import Listeners
+from minikafka.security.node import NodeSecurity
 from minikafka.settings.broker import BrokerSettings
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class Running:
 async def running(node: Any, **values: str) -> AsyncIterator[Running]:
     given = {key.replace("_", "."): value for key, value in values.items()}
     settings = BrokerSettings.parse({"listeners": OWN, **given})
-    listeners = Listeners(settings)
+    listeners = Listeners(settings, NodeSecurity(settings))
     try:
         await listeners.take_ports(settings.broker_listeners())
         found = Running(node, listeners, settings)

@@ -13,6 +13,7 @@ from harness.controller_node import node_settings
 from harness.listening_controller import ControllerStage
 
 from minikafka.quorum.cluster_id import derived_cluster_id, find_cluster_id
+from minikafka.security.channel_builder import ChannelBuilder
 from minikafka.settings.quorum import parse_voters
 
 
@@ -33,13 +34,15 @@ def test_nodes_with_the_same_voters_derive_the_same_cluster() -> None:
 async def test_a_controller_that_is_there_is_asked(stage: ControllerStage, tmp_path: Path) -> None:
     voters = f"2@127.0.0.1:9093,3@127.0.0.1:{free_port()},1@127.0.0.1:{stage.port}"
     settings = node_settings(tmp_path, node_id="2", controller_quorum_voters=voters)
-    assert await find_cluster_id(settings) == stage.node.storage.cluster_id
+    assert await find_cluster_id(settings, ChannelBuilder()) == stage.node.storage.cluster_id
 
 
 async def test_where_nobody_answers_the_voters_say_it(tmp_path: Path) -> None:
     voters = f"2@127.0.0.1:9093,3@127.0.0.1:{free_port()}"
     settings = node_settings(tmp_path, node_id="2", controller_quorum_voters=voters)
-    assert await find_cluster_id(settings) == derived_cluster_id(parse_voters(voters))
+    assert await find_cluster_id(settings, ChannelBuilder()) == derived_cluster_id(
+        parse_voters(voters)
+    )
 
 
 async def test_who_does_not_vote_waits_for_a_controller(
@@ -57,10 +60,10 @@ async def test_who_does_not_vote_waits_for_a_controller(
             listeners="PLAINTEXT://localhost:9092",
             **quorum,
         )
-        asked = asyncio.ensure_future(find_cluster_id(settings))
+        asked = asyncio.ensure_future(find_cluster_id(settings, ChannelBuilder()))
         done, _ = await asyncio.wait([asked], timeout=0.1)
         assert not done
         asked.cancel()
     answering = f"{servers},127.0.0.1:{stage.port}"
     settings = node_settings(tmp_path, node_id="2", controller_quorum_bootstrap_servers=answering)
-    assert await find_cluster_id(settings) == stage.node.storage.cluster_id
+    assert await find_cluster_id(settings, ChannelBuilder()) == stage.node.storage.cluster_id
