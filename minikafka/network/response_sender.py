@@ -1,8 +1,8 @@
 """The sending half of a connection: answers to the transport, by the cheapest way (NetworkSend).
 
 Answers given while the frames of one read are served are joined into one write. Answers
-with regions of files are read and written at once when small; large ones go to a region sender
-(`region_sender`), and while that is at work everything queues behind it.
+with regions of files go to a region sender (`region_sender`), and while that is at work everything
+queues behind it.
 
 TLS: the transport encrypts, so `should_sendfile` says no.
 """
@@ -24,8 +24,6 @@ from minikafka.network.region_sender import (
     SendfileRefusedError,
     SendfileSender,
     WriteSender,
-    read_region,
-    release_regions,
     should_sendfile,
 )
 from minikafka.runtime.buffers import Buffer
@@ -40,9 +38,6 @@ _JOINED_MAX_BYTES: Final = 64 << 10
 
 _UNJOINED_FROM_BYTES: Final = 32 << 10
 """Answers from here on are written by themselves: copying them costs more than a write."""
-
-_AT_ONCE_BYTES: Final = 128 << 10
-"""Answers with regions up to this size need no sender: they are read and written in one go."""
 
 
 class ResponseSender:
@@ -125,13 +120,6 @@ class ResponseSender:
         if self._region_sender is not None:
             self._region_sender.parts.extend(framed)
             return
-        if (
-            size <= _AT_ONCE_BYTES
-            and self._send_path != "sendfile"
-            and not self._mute_state.reasons & WRITE_PAUSED
-        ):
-            self._send_at_once(framed)
-            return
         self.flush()
         transport = self.transport
         sender: RegionSender | None = None
@@ -149,20 +137,6 @@ class ResponseSender:
         self._region_sender = sender
         self._mute_state.reasons |= SENDING
         self.pump()
-
-    def _send_at_once(self, parts: Sequence[Part]) -> None:
-        self.flush()
-        try:
-            data = [
-                read_region(part, 0, part.size) if isinstance(part, FileRegion) else part
-                for part in parts
-            ]
-        except (RegionLostError, OSError) as error:
-            self._connection.abort(str(error))
-            return
-        finally:
-            release_regions(parts)
-        self.transport.writelines(data)
 
     def pump(self) -> None:
         """Go on with an answer that a region sender is at work on, if there is one."""

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from itertools import takewhile
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.replication.delayed_operation import DelayedOperation
@@ -20,59 +19,37 @@ from minikafka.replication.partition import Partition
 
 logger = logging.getLogger("minikafka.replicas")
 
-_TIMER_SLACK_S = 0.0005  # loops round the time of a timer
-_KEPT_LINES = 32
-"""So many lines may stand empty until their timer runs: clients use only a few waits."""
-
-
-class _Line(dict[DelayedOperation, float]):
-    """Who waits for `wait_ms`, with his deadline (loop time), so in the order of the deadlines.
-
-    One timer serves them all: most leave long before it, and a timer costs more than their wait.
-    """
-
-    __slots__ = ("timer", "wait_ms")
-
-    timer: asyncio.TimerHandle
-    wait_ms: int
-
 
 class Purgatory:
     """Parked requests of one broker: who to try again, and when their time is up."""
 
-    __slots__ = ("_due", "_lines", "_loop", "_parked")
+    __slots__ = ("_due", "_loop", "_timers")
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._due: dict[DelayedOperation, None] = {}
-        self._lines: dict[int, _Line] = {}
-        self._parked: dict[DelayedOperation, _Line] = {}
+        self._timers: dict[DelayedOperation, asyncio.TimerHandle] = {}
 
     def __len__(self) -> int:
-        return len(self._parked)
+        return len(self._timers)
 
     def park(self, operation: DelayedOperation, wait_ms: int) -> None:
         """Keep `operation` until it is released; `expire` is called after `wait_ms`."""
-        line = self._lines.get(wait_ms)
-        if line is None:
-            line = self._lines[wait_ms] = _Line()
-            line.wait_ms = wait_ms
-            self._set_timer(line, wait_ms / 1000)
-        line[operation] = self._loop.time() + wait_ms / 1000
-        self._parked[operation] = line
+        # uvloop counts whole milliseconds and a timer below one runs at once.
+        seconds = max(wait_ms, 1) / 1000
+        self._timers[operation] = self._loop.call_later(seconds, self._expire, operation)
 
     def release(self, operation: DelayedOperation) -> None:
         """`operation` has been answered, or its connection is gone."""
-        line = self._parked.pop(operation, None)
-        if line is not None:
-            del line[operation]
-            if not line and len(self._lines) > _KEPT_LINES:
-                self._end(line)
+        timer = self._timers.pop(operation, None)
+        if timer is not None:
+            timer.cancel()
 
     def expire_now(self, operation: DelayedOperation) -> None:
         """Let `operation` expire at once."""
-        if operation in self._parked:
-            self.release(operation)
+        timer = self._timers.get(operation)
+        if timer is not None:
+            timer.cancel()
             self.park(operation, 0)
 
     def changed(self, partition: Partition) -> None:
@@ -115,11 +92,8 @@ class Purgatory:
 
     def expire_all(self) -> None:
         """The broker stops: answer everything that waits."""
-        for operation in list(self._parked):
+        for operation in list(self._timers):
             self._expire(operation)
-        for line in list(self._lines.values()):
-            if not line:
-                self._end(line)
 
     def _try_soon(self, operation: DelayedOperation) -> None:
         if not self._due:
@@ -131,32 +105,14 @@ class Purgatory:
         # The last ones first: answers leave in the order of the requests, so those of one
         # connection are all ready when the first one is, and leave with it in one write.
         for operation in reversed(due):
-            if operation in self._parked:
+            if operation in self._timers:
                 try:
                     operation.try_complete()
                 except Exception as error:  # noqa: BLE001 -- supervision: it owns its requests
                     _fail(operation, error)
 
-    def _set_timer(self, line: _Line, seconds: float) -> None:
-        # uvloop counts whole milliseconds and a timer below one runs at once.
-        line.timer = self._loop.call_later(max(seconds, 0.001), self._expire_due, line)
-
-    def _expire_due(self, line: _Line) -> None:
-        now = self._loop.time() + _TIMER_SLACK_S
-        for operation in list(takewhile(lambda each: line[each] <= now, line)):
-            self._expire(operation)
-        if line:
-            self._set_timer(line, next(iter(line.values())) - self._loop.time())
-        else:
-            self._end(line)
-
-    def _end(self, line: _Line) -> None:
-        line.timer.cancel()
-        if self._lines.get(line.wait_ms) is line:
-            del self._lines[line.wait_ms]
-
     def _expire(self, operation: DelayedOperation) -> None:
-        if operation in self._parked:
+        if operation in self._timers:
             self.release(operation)
             try:
                 operation.expire()

@@ -8,7 +8,6 @@ not known gets the body of version 0 with error 35 and the one entry that says w
 from __future__ import annotations
 
 import re
-from functools import cache
 from typing import TYPE_CHECKING
 
 from minikafka.api.served_apis import served_apis
@@ -54,19 +53,13 @@ def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersio
     services = context.services
     image = services.image
     on_controller = context.listener in services.settings.controller_listener_names
+    served = served_apis(controller=on_controller)
     return ApiVersionsResponse(
-        api_keys=_entries(on_controller),
+        api_keys=[_entry(key, lowest, highest) for key, (lowest, highest) in served.items()],
         supported_features=_supported(context.version),
         finalized_features_epoch=image.offset,
         finalized_features=_finalized(image),
     )
-
-
-@cache
-def _entries(on_controller: bool) -> list[ApiVersion]:
-    """Made once, for every connection begins by asking for them."""
-    served = served_apis(controller=on_controller)
-    return [_entry(key, lowest, highest) for key, (lowest, highest) in served.items()]
 
 
 def _entry(key: int, lowest: int, highest: int) -> ApiVersion:

@@ -181,10 +181,10 @@ def test_each_expires_at_its_own_deadline_though_they_share_a_timer() -> None:
     assert (third.events, len(purgatory), loop.timers) == (["expired"], 0, {})
 
 
-def test_waits_of_ever_new_lengths_leave_few_timers_behind() -> None:
+def test_waits_of_ever_new_lengths_leave_no_timers_behind() -> None:
     loop = ManualLoop()
     purgatory = Purgatory(loop)  # type: ignore[arg-type]
     for wait_ms in range(10**9, 10**9 + 1000):
         purgatory.park(waiting := Parked(purgatory), wait_ms)
         purgatory.release(waiting)
-    assert len(loop.timers) <= 32
+    assert not loop.timers
