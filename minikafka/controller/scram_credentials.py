@@ -6,8 +6,6 @@ which nobody can log in. A user is changed by one entry of a request, and fails 
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 from typing import TYPE_CHECKING, Final
 
 from minikafka.controller.decision import Decision
@@ -25,6 +23,7 @@ from minikafka.protocol.records.metadata.remove_user_scram_credential_record imp
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
+from minikafka.protocol.scram import MAX_ITERATIONS, MIN_ITERATIONS, SCRAM_BY_NUMBER
 
 if TYPE_CHECKING:
     from minikafka.controller.decision import ControllerRequestContext
@@ -33,10 +32,6 @@ if TYPE_CHECKING:
 
 FEATURE_3_5_IV2: Final = 11
 """The metadata.version that first has these records."""
-MIN_ITERATIONS: Final = 4096
-MAX_ITERATIONS: Final = 16384
-HASHES: Final = {1: "sha256", 2: "sha512"}
-"""SCRAM-SHA-256 and SCRAM-SHA-512."""
 
 
 def alter_user_scram_credentials(
@@ -77,7 +72,7 @@ def _record(
     """Raises KafkaError: 93 unacceptable, 33 unknown mechanism, 91 nothing there to delete."""
     if not change.name:
         raise _unacceptable("Username must not be empty")
-    if change.mechanism not in HASHES:
+    if change.mechanism not in SCRAM_BY_NUMBER:
         raise KafkaError(ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism")
     if isinstance(change, ScramCredentialUpsertion):
         return _credential(change)
@@ -104,15 +99,14 @@ def _credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
 def credential_record(
     name: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int
 ) -> UserScramCredentialRecord:
-    """What is kept of a password; `mechanism` is a key of `HASHES`."""
-    hash_name = HASHES[mechanism]
-    client_key = hmac.digest(salted_password, b"Client Key", hash_name)
+    """What is kept of a password; `mechanism` is a key of `SCRAM_BY_NUMBER`."""
+    scram = SCRAM_BY_NUMBER[mechanism]
     return UserScramCredentialRecord(
         name=name,
         mechanism=mechanism,
         salt=salt,
-        stored_key=hashlib.new(hash_name, client_key).digest(),
-        server_key=hmac.digest(salted_password, b"Server Key", hash_name),
+        stored_key=scram.stored_key(scram.client_key(salted_password)),
+        server_key=scram.server_key(salted_password),
         iterations=iterations,
     )
 

@@ -29,6 +29,11 @@ def random_source() -> Random:
     return Random(NEW_SEED.get()())
 
 
+def new_nonce() -> str:
+    """Up to 64 hex digits that nobody can foresee, as he could what a `Random` draws."""
+    return f"{NEW_SEED.get()():x}"
+
+
 def random_uuid(random: Random) -> UUID:
     """A random (version 4) id that Kafka accepts: not reserved, and its text no option.
 

@@ -1,21 +1,20 @@
-"""A channel with what only clients need: metrics, notice of a silent broker, SASL sessions."""
+"""A channel with what only clients need: metrics, notice of a silent broker."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from math import inf
 from typing import Final
 
 from minikafka.channel.channel import Channel, Deliver
 from minikafka.channel.errors import ChannelError
+from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Buffer
 from minikafka_client.observability.metrics import Metrics
 
 _STALLED_AFTER_S: Final = 0.7
 """Longer than a fetch waits by default."""
-_SASL_APIS: Final = frozenset({ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
 _LOOKUPS: Final = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
 _LONG_POLLS: Final = frozenset({ApiKey.FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP})
 
@@ -30,43 +29,19 @@ class Traffic:
         self.latency = metrics.latency("request-latency")
 
 
-class ClientChannel(Channel):
-    """Calls `on_stall` while a response is overdue, and `on_session_end` when a request is
-    submitted after the SASL session should be renewed. From then until `begin_session` only SASL
-    requests are sent and the others wait, in order (KIP-368).
-    """
+class ClientChannel(SaslChannel):
+    """Calls `on_stall` while a response is overdue."""
 
     def __init__(self, address: tuple[str, int], client_id: str | None, traffic: Traffic) -> None:
         super().__init__(address, client_id)
         self.on_stall: Callable[[ClientChannel], None] | None = None
-        self.on_session_end: Callable[[ClientChannel], None] | None = None
         self._traffic = traffic
         self._stall_timer: asyncio.TimerHandle | None = None
-        self._renew_at = inf
-        self._held: list[tuple[int, int, Sequence[Buffer], float, Deliver | None]] = []
-
-    @property
-    def in_flight(self) -> int:
-        """Requests that wait for their answers, or for the session to be renewed."""
-        return len(self._in_flight) + len(self._held)
-
-    @property
-    def busy_s(self) -> float:
-        """How long the requests that were sent may still take."""
-        now = self._loop.time()
-        return max((request.deadline - now for request in self._in_flight), default=0.0)
 
     @property
     def awaits_only_lookups(self) -> bool:
         """Whether any other broker could answer all that is in flight."""
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
-
-    def begin_session(self, renew_after_s: float) -> None:
-        """Authentication has succeeded: send the requests that waited for it."""
-        self._renew_at = self._loop.time() + renew_after_s
-        held, self._held = self._held, []
-        for request in held:
-            self.submit(*request)
 
     def submit(
         self,
@@ -77,15 +52,7 @@ class ClientChannel(Channel):
         deliver: Deliver | None,
     ) -> None:
         """As `Channel.submit`."""
-        if (
-            self.on_session_end is not None
-            and self._loop.time() >= self._renew_at
-            and api_key not in _SASL_APIS
-            and self.closed is None
-        ):
-            self._held.append((api_key, version, body, timeout_s, deliver))
-            if len(self._held) == 1:
-                self.on_session_end(self)
+        if self.on_session_end and self._hold(api_key, version, body, timeout_s, deliver):
             return
         Channel.submit(self, api_key, version, body, timeout_s, deliver)
         self._traffic.requests.value += 1
@@ -114,8 +81,4 @@ class ClientChannel(Channel):
     def _end(self, reason: ChannelError) -> None:
         if self._stall_timer is not None:
             self._stall_timer.cancel()
-        held, self._held = self._held, []
         super()._end(reason)
-        for *_, deliver in held:
-            if deliver is not None:
-                deliver(None, 0, reason)

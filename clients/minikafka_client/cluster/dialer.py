@@ -67,24 +67,24 @@ class Dialer:
         except ChannelError as error:
             raise diagnose(error, address, uses_tls=tls is not None) from error
 
-    async def _authenticate(self, channel: ClientChannel) -> None:
+    async def _authenticate(self, channel: ClientChannel, busy_s: float = 0) -> None:
         if self._authenticator is None:
             return
-        timeout_s = channel.busy_s + self._config.connect_timeout_s
+        timeout_s = busy_s + self._config.connect_timeout_s
         try:
             renew_after_s = await self._authenticator.authenticate(channel, timeout_s)
         except BaseException:
             channel.close("not authenticated")
             raise
-        channel.on_session_end = self._renew_soon
+        channel.on_session_end = partial(self._renew_soon, channel)
         channel.begin_session(renew_after_s)
 
-    def _renew_soon(self, channel: ClientChannel) -> None:
-        self._lifetime.spawn(self._renew(channel), "re-authenticate")
+    def _renew_soon(self, channel: ClientChannel, busy_s: float) -> None:
+        self._lifetime.spawn(self._renew(channel, busy_s), "re-authenticate")
 
-    async def _renew(self, channel: ClientChannel) -> None:
+    async def _renew(self, channel: ClientChannel, busy_s: float) -> None:
         try:
-            await self._authenticate(channel)
+            await self._authenticate(channel, busy_s)
         except ClientError as error:
             # If the cause lasts, the next connection raises it to the caller.
             logger.warning("%s:%d: re-authentication failed: %s", *channel.address, error)

@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 from harness.scripted import TOPIC, ScriptedCluster
 
+from minikafka.channel.sasl_mechanisms import AuthenticationFailed, Scram
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
-from minikafka_client import ConfigError, OAuthToken, Producer, SaslError
-from minikafka_client.security.mechanisms import Scram
+from minikafka_client import ConfigError, OAuthToken, Producer
 from minikafka_client.security.settings import Security
 
 # The example of RFC 7677, section 3.
@@ -22,7 +22,9 @@ SIGNATURE = b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
 USER = {"sasl_username": "user", "sasl_password": "pencil"}
 
 
-@pytest.mark.parametrize(("final", "outcome"), [(SIGNATURE, StopIteration), (b"v=", SaslError)])
+@pytest.mark.parametrize(
+    ("final", "outcome"), [(SIGNATURE, StopIteration), (b"v=", AuthenticationFailed)]
+)
 def test_scram_proves_the_password_both_ways(final: bytes, outcome: type[Exception]) -> None:
     exchange = Scram("SCRAM-SHA-256", "user", "pencil").exchange(NONCE)
     assert next(exchange) == b"n,,n=user,r=" + NONCE.encode()
@@ -35,7 +37,7 @@ def test_scram_proves_the_password_both_ways(final: bytes, outcome: type[Excepti
 def test_scram_does_not_answer_a_bad_challenge(challenge: bytes) -> None:
     exchange = Scram("SCRAM-SHA-256", "a,b=", "pencil").exchange(NONCE)
     assert b"n=a=2Cb=3D," in next(exchange)
-    with pytest.raises(SaslError):
+    with pytest.raises(AuthenticationFailed):
         exchange.send(challenge)
 
 

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from minikafka.broker.configuration import load_file
 from minikafka.cli.commands.storage.feature_lookup import feature_dependencies, version_mapping
-from minikafka.cli.commands.storage.first_credentials import MECHANISMS, first_credentials
+from minikafka.cli.commands.storage.first_credentials import first_credentials
 from minikafka.cli.commands.storage.first_features import check_kraft_version, first_levels
 from minikafka.cli.commands.storage.releases import release_name
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
@@ -30,6 +30,7 @@ from minikafka.protocol.records.metadata.feature_level_record import FeatureLeve
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
+from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.quorum.storage import (
     DYNAMIC_KRAFT_VERSION,
     FirstMetadata,
@@ -133,7 +134,7 @@ class _Beginning(NamedTuple):
     def __str__(self) -> str:
         """Without the SCRAM keys."""
         shown = [f"{name}={level}" for name, level in self.levels.items()]
-        shown += [f"{MECHANISMS[each.mechanism]} of {each.name}" for each in self.credentials]
+        shown += [f"{SCRAM_BY_NUMBER[c.mechanism].name} of {c.name}" for c in self.credentials]
         return ", ".join(shown)
 
 

@@ -7,7 +7,6 @@ stand between.
 
 from __future__ import annotations
 
-import hashlib
 import re
 from base64 import b64decode
 from collections.abc import Iterable
@@ -15,18 +14,12 @@ from random import Random
 from typing import Final
 
 from minikafka.cli.exits import ToolError
-from minikafka.controller.scram_credentials import (
-    FEATURE_3_5_IV2,
-    HASHES,
-    MAX_ITERATIONS,
-    MIN_ITERATIONS,
-    credential_record,
-)
+from minikafka.controller.scram_credentials import FEATURE_3_5_IV2, credential_record
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
+from minikafka.protocol.scram import MAX_ITERATIONS, MIN_ITERATIONS, SCRAM_BY_NAME, ScramMechanism
 
-MECHANISMS: Final = {1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
 _SALT_BITS: Final = 130
 
 
@@ -61,20 +54,18 @@ def _credential(word: str, random: Random) -> UserScramCredentialRecord:
     if salt is None:
         salt = b"%x" % random.getrandbits(_SALT_BITS)
     if password:
-        salted_password = hashlib.pbkdf2_hmac(
-            HASHES[mechanism], password.encode(), salt, iterations
-        )
+        salted_password = mechanism.salted_password(password.encode(), salt, iterations)
     if not salted_password:
         raise ToolError("The password given to add-scram must not be empty")
-    return credential_record(name, mechanism, salt, salted_password, iterations)
+    return credential_record(name, mechanism.number, salt, salted_password, iterations)
 
 
-def _parts(word: str) -> tuple[int, dict[str, str]]:
+def _parts(word: str) -> tuple[ScramMechanism, dict[str, str]]:
     """(mechanism, value by key)"""
     wanted, equals, text = word.partition("=")
     if not equals:
         raise ToolError(f"Failed to find equals sign in SCRAM argument '{word}'")
-    mechanism = next((number for number, name in MECHANISMS.items() if name == wanted), None)
+    mechanism = SCRAM_BY_NAME.get(wanted)
     if mechanism is None:
         raise ToolError(f"The add-scram mechanism {wanted} is not supported.")
     for is_there, what in ((text[:1] == "[", "start with ["), (text[-1:] == "]", "end with ]")):
@@ -104,12 +95,12 @@ def _iterations(text: str) -> int:
     return int(text)
 
 
-def _check_iterations(iterations: int, mechanism: int) -> None:
+def _check_iterations(iterations: int, mechanism: ScramMechanism) -> None:
     if MIN_ITERATIONS <= iterations <= MAX_ITERATIONS:
         return
     is_low = iterations < MIN_ITERATIONS
     bound = f">= {MIN_ITERATIONS}" if is_low else f"<= {MAX_ITERATIONS}"
     raise ToolError(
         f"The 'iterations' value must be {bound} for add-scram using "
-        + MECHANISMS[mechanism].replace("-", "_")
+        + mechanism.name.replace("-", "_")
     )

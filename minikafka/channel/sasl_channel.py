@@ -1,0 +1,83 @@
+"""A channel whose SASL session is renewed while it is in use (KIP-368)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from math import inf
+from typing import Final
+
+from minikafka.channel.channel import Channel, Deliver
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.types import Buffer
+
+_SASL_APIS: Final = frozenset({ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
+
+
+class SaslChannel(Channel):
+    """Calls `on_session_end` when a request is submitted after the session should be renewed. From
+    then until `begin_session` only SASL requests are sent and the others wait, in order.
+
+    `on_session_end` gets the seconds that requests sent before may still take: the broker answers
+    those first.
+    """
+
+    def __init__(self, address: tuple[str, int], client_id: str | None) -> None:
+        super().__init__(address, client_id)
+        self.on_session_end: Callable[[float], None] | None = None
+        self._renew_at = inf
+        self._held: list[tuple[int, int, Sequence[Buffer], float, Deliver | None]] = []
+
+    @property
+    def in_flight(self) -> int:
+        """Requests that wait for their answers, or for the session to be renewed."""
+        return len(self._in_flight) + len(self._held)
+
+    def begin_session(self, renew_after_s: float) -> None:
+        """Authentication has succeeded: send the requests that waited for it."""
+        self._renew_at = self._loop.time() + renew_after_s
+        held, self._held = self._held, []
+        for request in held:
+            self.submit(*request)
+
+    def submit(
+        self,
+        api_key: int,
+        version: int,
+        body: Sequence[Buffer],
+        timeout_s: float,
+        deliver: Deliver | None,
+    ) -> None:
+        """As `Channel.submit`."""
+        if not self._hold(api_key, version, body, timeout_s, deliver):
+            Channel.submit(self, api_key, version, body, timeout_s, deliver)
+
+    def _hold(
+        self,
+        api_key: int,
+        version: int,
+        body: Sequence[Buffer],
+        timeout_s: float,
+        deliver: Deliver | None,
+    ) -> bool:
+        """Keep the request for the next session, if it has to wait for that."""
+        if (
+            self.on_session_end is None
+            or self._loop.time() < self._renew_at
+            or api_key in _SASL_APIS
+            or self.closed is not None
+        ):
+            return False
+        self._held.append((api_key, version, body, timeout_s, deliver))
+        if len(self._held) == 1:
+            now = self._loop.time()
+            self.on_session_end(max((sent.deadline - now for sent in self._in_flight), default=0))
+        return True
+
+    def _end(self, reason: ChannelError) -> None:
+        self.on_session_end = None  # it knows this channel
+        held, self._held = self._held, []
+        super()._end(reason)
+        for *_, deliver in held:
+            if deliver is not None:
+                deliver(None, 0, reason)
