@@ -125,6 +125,9 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         """A future of this loop."""
         return asyncio.Future(loop=self)
 
+    def get_task_factory(self) -> None:
+        """None: all tasks are SimTasks."""
+
     def create_task(  # type: ignore[override]  # generators are no coroutines any more
         self,
         coro: Coroutine[Any, Any, T],

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Coroutine
+from contextvars import copy_context
 from typing import Any, TypeVar
 
 from minikafka.runtime.tasks import Scope
@@ -14,11 +15,14 @@ logger = logging.getLogger("minikafka_client")
 
 
 class Lifetime:
-    """Owns the client's task scope, and knows whether the client is closed."""
+    """Owns the client's task scope, and knows whether the client is closed.
+
+    Its tasks serve all callers, so they get the context variables of none of them.
+    """
 
     def __init__(self) -> None:
         self.closed = False
-        self.scope = Scope("minikafka-client", _task_failed)
+        self.scope = Scope("minikafka-client", _task_failed, copy_context())
 
     def spawn(self, coroutine: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
         """Start a task. Raises Closed."""

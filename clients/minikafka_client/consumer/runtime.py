@@ -10,6 +10,7 @@ import asyncio
 import itertools
 import logging
 from collections.abc import Collection, Mapping
+from contextvars import copy_context
 from typing import Final
 
 from minikafka.runtime.tasks import Scope
@@ -46,7 +47,7 @@ class ConsumerRuntime:
         self.cluster = cluster
         self.subscriptions = subscriptions = SubscriptionState()
         self.errors = errors = ErrorQueue(subscriptions.changed)
-        self._scope = Scope("minikafka-consumer", self._task_failed)
+        self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
         self.reader = Reader(
             subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._scope
         )

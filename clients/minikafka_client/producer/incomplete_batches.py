@@ -10,6 +10,7 @@ import asyncio
 import inspect
 import logging
 from collections.abc import Callable, Sequence
+from contextvars import copy_context
 from typing import Final, TypeAlias
 
 from minikafka.runtime.tasks import Scope, yield_to_loop
@@ -35,7 +36,7 @@ class FailureReporter:
 
     def __init__(self, hook: FailureHook | None) -> None:
         self._hook = hook
-        self._scope = Scope("producer", _log_hook_failure)
+        self._scope = Scope("producer", _log_hook_failure, copy_context())
         self._calls: dict[asyncio.Task[None], None] = {}
 
     def report(self, result: ProduceResult, failure: ClientError) -> None:

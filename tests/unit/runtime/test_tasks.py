@@ -1,6 +1,7 @@
 """Scopes: failures are told at once, nothing is left running."""
 
 import asyncio
+from contextvars import Context, ContextVar, copy_context
 
 import pytest
 
@@ -99,3 +100,36 @@ async def test_what_a_task_was_to_await_is_closed_if_it_never_begins() -> None:
     scope.spawn(outer(inner), "task", awaits=inner)
     await scope.close()
     assert inner.cr_frame is None
+
+
+@pytest.mark.parametrize("factory", ["eager", "lazy"])
+async def test_under_a_task_factory_a_task_begins_after_spawn(factory: str) -> None:
+    asyncio.get_running_loop().set_task_factory(
+        getattr(asyncio, "eager_task_factory", None)
+        if factory == "eager"
+        else lambda loop, coroutine, **_: asyncio.Task(coroutine, loop=loop)
+    )
+    scope, begun = Scope("host", Reports(), Context()), []
+
+    async def work(name: str) -> str:
+        begun.append(name)
+        return name
+
+    task = scope.spawn(work("kept"), "work")
+    scope.spawn(work("cancelled"), "work").cancel()
+    assert begun == []
+    assert await task == "kept"
+    await scope.close()
+    assert begun == ["kept"]
+
+
+async def test_each_task_begins_with_the_context_of_its_scope() -> None:
+    variable = ContextVar("variable", default="")
+    variable.set("owner")
+    scope = Scope("host", Reports(), copy_context())
+    variable.set("spawner")
+
+    async def work() -> str:
+        return variable.set("task").old_value
+
+    assert [await scope.spawn(work(), "work") for _ in range(2)] == ["owner", "owner"]

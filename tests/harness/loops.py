@@ -1,0 +1,32 @@
+"""A pytest plugin that chooses the event loop of async tests: `-p harness.loops --loop uvloop`."""
+
+import asyncio
+from collections.abc import Callable
+
+import pytest
+import uvloop
+
+
+def eager_loop() -> asyncio.AbstractEventLoop:
+    """asyncio's loop, whose tasks begin within `create_task` from Python 3.12 on."""
+    loop = asyncio.new_event_loop()
+    loop.set_task_factory(getattr(asyncio, "eager_task_factory", None))
+    return loop
+
+
+LOOPS: dict[str, Callable[[], asyncio.AbstractEventLoop]] = {
+    "asyncio": asyncio.new_event_loop,
+    "uvloop": uvloop.new_event_loop,
+    "eager": eager_loop,
+}
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--loop", choices=LOOPS, default="asyncio", help="the loop of async tests")
+
+
+def pytest_asyncio_loop_factories(
+    config: pytest.Config,
+) -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:
+    name = config.getoption("loop")
+    return {name: LOOPS[name]}
