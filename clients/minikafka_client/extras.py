@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from minikafka.extras import install_hint
+
 
 @contextmanager
 def requires_extra(extra: str) -> Iterator[None]:
@@ -11,5 +13,5 @@ def requires_extra(extra: str) -> Iterator[None]:
         yield
     except ModuleNotFoundError as error:
         raise ModuleNotFoundError(
-            f"{error.name} is not installed: pip install 'minikafka[{extra}]'", name=error.name
+            f"{error.name} is not installed; it comes with {install_hint(extra)}", name=error.name
         ) from error

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from minikafka.extras import install_hint
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 RecordErrors = Sequence[tuple[int, str | None]]
@@ -51,5 +52,5 @@ class MissingExtraError(KafkaError):
     def __init__(self, codec_name: str) -> None:
         super().__init__(
             ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
-            f"{codec_name} needs an optional package: pip install minikafka[compression]",
+            f"{codec_name} needs {install_hint('compression')}",
         )

@@ -223,4 +223,4 @@ def test_the_sdk_needs_no_extra_and_names_a_missing_one() -> None:
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert done.stdout == "imported\n"
-    assert "pip install 'minikafka[schema-registry]'" in done.stderr
+    assert 'minikafka[schema-registry]: pip install "aiohttp' in done.stderr

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
+from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.tasks import Scope
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
@@ -76,6 +77,8 @@ async def _execute(agent: Agent, command: str, arguments: Any) -> tuple[str | No
     try:
         result = agent.command(command)(*arguments)
         return None, await result if inspect.isawaitable(result) else result
+    except MissingExtraError as error:  # waiting would not help
+        return ClusterError.__name__, error.message
     except (NotReadyError, KafkaError) as error:
         return NotReadyError.__name__, str(error)
     except (ValueError, TypeError) as error:

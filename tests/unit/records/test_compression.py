@@ -192,7 +192,7 @@ def test_a_missing_package_is_named(codec: Codec, monkeypatch: pytest.MonkeyPatc
     for package in ("cramjam", "lz4", "lz4.frame"):
         monkeypatch.setitem(sys.modules, package, None)
     for attempt in (lambda: compress(codec, SMALL), lambda: decompress(codec, framed, 100)):
-        with pytest.raises(MissingExtraError, match=r"pip install minikafka\[compression\]") as e:
+        with pytest.raises(MissingExtraError, match=r"\[compression\]: pip install .cramjam") as e:
             attempt()
         assert codec.name.lower() in e.value.message
         assert e.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE

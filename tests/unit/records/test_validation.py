@@ -520,7 +520,7 @@ def test_without_the_extra_compressed_batches_are_stored(monkeypatch: pytest.Mon
         assert stored == sent
         for rules in (COMPACTED, TO_NONE):
             with pytest.raises(
-                MissingExtraError, match=r"pip install minikafka\[compression\]"
+                MissingExtraError, match=r"minikafka\[compression\]: pip install .cramjam"
             ) as e:
                 validate(memoryview(bytearray(sent)), rules, WALL_MS)
             assert e.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE

@@ -1,0 +1,31 @@
+"""What to tell somebody who lacks the packages of an optional extra.
+
+minikafka is on no package index, so asking one for `minikafka[...]` finds nothing or a stranger's
+package. The packages themselves can be installed wherever minikafka came from.
+"""
+
+from typing import Final
+
+_COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
+_HTTP: Final = "aiohttp>=3.10"
+
+REQUIREMENTS: Final = {
+    "compression": _COMPRESSION,
+    "schema-registry": (_HTTP,),
+    "avro": (_HTTP, "fastavro>=1.9"),
+    "json-schema": (_HTTP, "jsonschema>=4.18"),
+    "protobuf": (_HTTP, "protobuf>=4.25"),
+    "opentelemetry": ("opentelemetry-api>=1.20",),
+    "security": ("cryptography>=43", "pyjwt>=2.10"),
+    "console": (_HTTP,),
+    "metrics": ("prometheus-client>=0.21",),
+    "cli": ("rich>=13.7",),
+    "bench": (*_COMPRESSION, "matplotlib>=3.9", "py-spy>=0.4; platform_system == 'Linux'"),
+}
+"""As in pyproject.toml; a test compares them."""
+
+
+def install_hint(extra: str) -> str:
+    """The extra's name and the command that installs it, to follow "... needs"."""
+    quoted = " ".join(f'"{requirement}"' for requirement in REQUIREMENTS[extra])
+    return f"the extra minikafka[{extra}]: pip install {quoted}"
