@@ -8,7 +8,7 @@ import tempfile
 from base64 import urlsafe_b64encode
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack
-from typing import Final, NamedTuple, Self
+from typing import Self
 
 from minikafka.metadata.topic_names import (
     INTERNAL_TOPICS,
@@ -21,32 +21,29 @@ from minikafka.testing.faults import AsyncFaults, Faults
 from minikafka.testing.inspection import Group, Inspector, Record
 from minikafka.testing.ipc.shared_files import Event, EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
-from minikafka.testing.names import api_named
 from minikafka.testing.processes.launcher import Launcher
-from minikafka.testing.processes.layout import HOST, as_properties, node_config, reserve_ports
+from minikafka.testing.processes.layout import HOST, node_config, reserve_ports
 from minikafka.testing.processes.nodes import Nodes
+from minikafka.testing.processes.options import (
+    ClusterOptions,
+    Topics,
+    as_properties,
+    node_configs,
+    require_host,
+    topic_arguments,
+    versions_by_key,
+)
 from minikafka.testing.state import Snapshot, StateKeeper
 from minikafka.testing.time_machine import TimeMachine
 from minikafka.testing.timing import DEFAULT_TIMEOUT_S, Duration, expect, retry, seconds
-
-_BROKERS_MAX: Final = 32
-
-
-class _Options(NamedTuple):
-    brokers: int
-    config: Mapping[str, str]
-    features: Mapping[str, int]
-    api_versions: Mapping[int, int]
-    port: int
-    fsync: bool
 
 
 class Cluster:
     """A cluster on the loopback interface, started by `with`, `async with` or `start()`.
 
-    Nodes are numbered from 1. Methods block and may be called from any thread; `aio` has them as
-    coroutines. They raise ValueError for wrong arguments, and ClusterError if a node that they
-    need stays unavailable for 30 seconds.
+    Nodes are numbered from `first_node_id`, by default 1. Methods block and may be called from any
+    thread; `aio` has them as coroutines. They raise ValueError for wrong arguments, and
+    ClusterError if a node that they need stays unavailable for 30 seconds.
     """
 
     bootstrap: str
@@ -62,21 +59,30 @@ class Cluster:
         brokers: int = 1,
         *,
         config: Mapping[str, object] | None = None,
+        broker_config: Mapping[int, Mapping[str, object]] | None = None,
         features: Mapping[str, int] | None = None,
         api_versions: Mapping[str, int] | None = None,
+        topics: Topics | None = None,
         port: int = 0,
+        first_node_id: int | None = None,
+        advertised_host: str = HOST,
         fsync: bool = False,
         launcher: Launcher | None = None,
     ) -> None:
-        """`config` has broker settings, `features` finalized levels (KIP-584), `api_versions` the
-        highest version to advertise by API. `port` is the first node's, 0 for free ones. With
-        `fsync` the brokers flush as in production. Clusters that share a `launcher` start faster.
+        """`config` has the settings of all brokers, `broker_config` those of single ones by node
+        id, `features` finalized levels (KIP-584), `api_versions` the highest version to advertise
+        by API. `topics` exist at the start and after each reset. `port` is the first node's, 0 for
+        free ones. `advertised_host` must lead clients to 127.0.0.1. With `fsync` the brokers flush
+        as in production. Clusters that share a `launcher` start faster.
         """
-        if type(brokers) is not int or not 1 <= brokers <= _BROKERS_MAX:
-            raise ValueError(f"brokers must be from 1 to {_BROKERS_MAX}, not {brokers!r}")
-        versions = {api_named(api).value: last for api, last in (api_versions or {}).items()}
-        self._options = _Options(
-            brokers, as_properties(config), dict(features or {}), versions, port, fsync
+        self.options = ClusterOptions(
+            configs=node_configs(brokers, first_node_id, config, broker_config),
+            features=dict(features or {}),
+            api_versions=versions_by_key(api_versions),
+            topics=topic_arguments(topics),
+            advertised_host=require_host(advertised_host),
+            port=port,
+            fsync=fsync,
         )
         self._launcher = launcher
         self._resources: ExitStack | None = None
@@ -87,15 +93,20 @@ class Cluster:
         if self._resources is not None:
             raise ClusterError("the cluster is running already")
         with ExitStack() as resources:
-            nodes, self.addresses = _launch(self._options, self._launcher, resources)
+            nodes, self.addresses = _launch(self.options, self._launcher, resources)
             self.bootstrap = ",".join(self.addresses.values())
             self.pids = nodes.pids
+            self.event_log = nodes.events
             self._nodes = nodes
             self._inspector = Inspector(nodes)
             self._active_faults = ActiveFaults(nodes)
             self._time_machine = TimeMachine(nodes)
             self._state = StateKeeper(nodes, self._time_machine)
             self.faults = Faults(nodes, self._active_faults, self._inspector)
+            for name, keywords in self.options.topics.items():
+                self.create_topic(name, **keywords)
+            self._initial = self._state.snapshot() if self.options.topics else self._state.empty
+            nodes.events.clear()
             self._resources = resources.pop_all()
         return self
 
@@ -257,8 +268,8 @@ class Cluster:
         return closed
 
     def reset(self, *, keep: str | Collection[str] = ()) -> list[str]:
-        """Go back to the empty cluster, as `restore` does to a snapshot."""
-        return self.restore(self._state.empty, keep=keep)
+        """Go back to the start, with no topics but `topics`, as `restore` does to a snapshot."""
+        return self.restore(self._initial, keep=keep)
 
 
 class AsyncCluster:
@@ -294,13 +305,13 @@ class AsyncCluster:
 
 
 def _launch(
-    options: _Options, launcher: Launcher | None, resources: ExitStack
+    options: ClusterOptions, launcher: Launcher | None, resources: ExitStack
 ) -> tuple[Nodes, dict[int, str]]:
     """Nodes that serve, and their addresses; `resources` ends them."""
     if launcher is None:
         launcher = Launcher()
         resources.callback(launcher.close)
-    ports = reserve_ports(options.brokers, options.port, resources)
+    ports = reserve_ports(options.configs, options.port, resources)
     directory = tempfile.mkdtemp(prefix="cluster-", dir=launcher.call("directory"))
     resources.callback(shutil.rmtree, directory)
     events = EventLog(directory)
@@ -311,7 +322,7 @@ def _launch(
             node_id=node,
             cluster_id=cluster_id,
             directory=directory,
-            config=node_config(node, ports, directory, options.config),
+            config=node_config(node, ports, directory, options),
             features=options.features,
             api_versions=options.api_versions,
             node_by_port={port: owner for owner, own in ports.items() for port in own},
@@ -324,8 +335,7 @@ def _launch(
     for node in nodes.ids:
         nodes.start(node)
     nodes.settle()
-    events.clear()
-    return nodes, {node: f"{HOST}:{own.client}" for node, own in ports.items()}
+    return nodes, {node: f"{options.advertised_host}:{own.client}" for node, own in ports.items()}
 
 
 def _as_collection(names: str | Collection[str]) -> Collection[str]:

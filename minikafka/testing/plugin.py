@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import sys
+from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
 from importlib.machinery import ModuleSpec, PathFinder
@@ -19,13 +20,28 @@ if TYPE_CHECKING:
     from minikafka.testing.cluster import Cluster
     from minikafka.testing.pool import ClusterPool
 
+_PYTEST_VERSION = getattr(pytest, "version_tuple", (6,))
 _POOL = "minikafka-pool"
+_RUN: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
+# With the prefix "kafka", a flag of the project's own would keep pytest from starting.
+_OPTIONS = {
+    "brokers": ("N", "the number of brokers"),
+    "config": ("KEY=VALUE", "a setting of all brokers"),
+    "broker_config": ("NODE:KEY=VALUE", "a setting of one broker"),
+    "features": ("NAME=LEVEL", "a finalized feature level"),
+    "api_versions": ("API=VERSION", "the highest version to advertise"),
+    "topics": ("NAME[:PARTITIONS[:REPLICAS]] [KEY=VALUE ...]", "a topic that exists at the start"),
+    "port": ("N", "the port of the first broker; the others follow"),
+    "first_node_id": ("N", "the id of the first broker; the others follow"),
+    "advertised_host": ("HOST", "the name by which clients reach 127.0.0.1"),
+    "env": ("NAME[=TEMPLATE]", "a variable that gets the address before conftest.py is imported"),
+}
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
 _TEST_WITH_FIXTURE = (
     rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
 )
-_FILES_READ: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
+_FILES_READ: Any = object()
 _FILES_READ_MAX = 16
 """A run without brokers pays for reading them, and a larger suite needs no head start."""
 
@@ -41,8 +57,21 @@ class _PlainImports:
         return PathFinder.find_spec(name, path) if is_ours else None
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Each option of the run's cluster is a flag and a key of the ini file."""
+    group = parser.getgroup("minikafka", "the Kafka cluster of the run")
+    # pytest 9 refuses a TOML number for a string, and before 8.4 there is no other type for it.
+    number = {"type": "int", "default": None} if _PYTEST_VERSION >= (8, 4) else {}
+    for name, (form, text) in _OPTIONS.items():
+        flag = f"--minikafka-{name.replace('_', '-')}"
+        group.addoption(flag, action="append", metavar=form.split()[0], help=text)
+        kind: Any = number if form == "N" else {} if form == "HOST" else {"type": "linelist"}
+        parser.addini(f"minikafka_{name}", f"{form}: {text}", **kind)
+
+
+@pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Before a conftest.py can import the SDK."""
+    """Before a conftest.py, or a plugin that loads the application, can import anything."""
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
 
@@ -50,14 +79,55 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
         sys.meta_path[:] = [each for each in sys.meta_path if each is not finder]
 
     early_config.add_cleanup(remove)
+    _configure_run(early_config, early_config.known_args_namespace)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Declare the marker."""
     config.addinivalue_line(
         "markers",
-        "kafka(brokers=1, config={}, features={}, api_versions={}): the cluster of this test",
+        "kafka(brokers=1, config={}, topics=[], ...): this test's arguments of minikafka's Cluster",
     )
+    _configure_run(config, config.option)  # not done yet if a conftest.py has named the plugin
+
+
+def _configure_run(config: pytest.Config, flags: Namespace) -> None:
+    """Read the options, once, and start the cluster if tests can reach it without a fixture."""
+    if _RUN in _stash(config) or flags.help or flags.version:
+        return
+    try:
+        given = {name: lines for name in _OPTIONS if (lines := _lines(config, flags, name))}
+        if not given:
+            return
+        from minikafka.testing.run_options import parse_run_options
+
+        run = _stash(config)[_RUN] = parse_run_options(given)
+    except ValueError as error:
+        raise pytest.UsageError(str(error)) from None
+    if run.needs_no_fixture:
+        from minikafka.testing.errors import ClusterError
+
+        try:
+            pool = _pool(config)
+        except ClusterError as error:
+            raise pytest.UsageError(str(error)) from None
+        from minikafka.testing.configured_run import ConfiguredRun
+
+        config.pluginmanager.register(ConfiguredRun(config, pool))
+
+
+def _lines(config: pytest.Config, flags: Namespace, name: str) -> list[str]:
+    """What the ini file says of an option, then what the flags say. Raises ValueError."""
+    try:
+        value = config.getini(f"minikafka_{name}")
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"minikafka_{name}: {error}") from None
+    lines = value if isinstance(value, list) else [] if value in (None, "") else [value]
+    return [*map(str, lines), *(getattr(flags, f"minikafka_{name}", None) or ())]
+
+
+def _stash(config: Any) -> Any:
+    return config.stash if hasattr(config, "stash") else config._store
 
 
 def pytest_collectstart(collector: pytest.Collector) -> None:
@@ -119,8 +189,9 @@ def _pool(config: pytest.Config) -> ClusterPool:
         launcher = Launcher()
         config.add_cleanup(launcher.close)
         from minikafka.testing.pool import ClusterPool
+        from minikafka.testing.run_options import RunOptions
 
-        pool = ClusterPool(launcher)
+        pool = ClusterPool(launcher, _stash(config).get(_RUN, RunOptions({}, {})))
         config.add_cleanup(pool.close)
         config.pluginmanager.register(pool, _POOL)
     found: ClusterPool = pool
@@ -141,31 +212,51 @@ def _minikafka_pool(pytestconfig: pytest.Config) -> ClusterPool:
 @pytest.fixture
 def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> Iterator[Cluster]:
     """The one cluster behind all fixtures of a test."""
-    options: dict[str, Any] = {"brokers": 3} if "kafka_cluster" in request.fixturenames else {}
-    for marker in reversed(list(request.node.iter_markers("kafka"))):
-        if marker.args:
-            pytest.fail("the kafka marker takes keywords only, such as brokers=3", pytrace=False)
-        for name, value in marker.kwargs.items():
-            options[name] = options.get(name, {}) | value if isinstance(value, dict) else value
-    with _minikafka_pool.lease(options) as cluster:
+    from minikafka.testing.choice import chosen_arguments
+
+    run, brokers_min = _minikafka_pool.run.cluster, 3 if _wants_three(request) else 1
+    try:
+        arguments = chosen_arguments(run, request.node, brokers_min=brokers_min)
+    except ValueError as error:
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
+    with _minikafka_pool.lease(arguments) as cluster:
         yield cluster
+
+
+def _wants_three(request: pytest.FixtureRequest) -> bool:
+    """Whether the test uses our `kafka_cluster`; a project may have its own of that name."""
+    if "_minikafka_three" in request.fixturenames:
+        return True
+    # Before pytest 9 the names lack what an overridden fixture needs, and nothing public has them.
+    for definition in reversed(request.node._fixtureinfo.name2fixturedefs.get("kafka_cluster", ())):
+        if "kafka_cluster" not in definition.argnames:
+            return "_minikafka_three" in definition.argnames
+    return False
+
+
+@pytest.fixture
+def _minikafka_three() -> None:
+    """Its name among a test's fixtures asks for three brokers."""
 
 
 @pytest.fixture
 def kafka(_minikafka: Cluster) -> Cluster:
-    """A running, empty broker at `kafka.bootstrap`."""
+    """The run's cluster, by default one empty broker, at `kafka.bootstrap`."""
     return _minikafka
 
 
 @pytest.fixture
-def kafka_cluster(_minikafka: Cluster) -> Cluster:
-    """Three brokers; the test's other kafka fixtures use them too."""
+def kafka_cluster(_minikafka_three: None, _minikafka: Cluster) -> Cluster:
+    """At least three brokers; the test's other kafka fixtures use them too."""
     return _minikafka
 
 
 @pytest.fixture(scope="session")
-def kafka_session(_minikafka_pool: ClusterPool) -> Cluster:
-    """The broker behind `kafka`, for fixtures of a wider scope. What they set up stays."""
+def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> Cluster:
+    """The run's cluster, for fixtures of a wider scope. What they set up stays."""
+    from minikafka.testing.choice import SessionCheck
+
+    pytestconfig.pluginmanager.register(SessionCheck(_minikafka_pool))
     return _minikafka_pool.share()
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import count
@@ -13,6 +14,7 @@ from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.shared_files import format_events
 from minikafka.testing.processes.launcher import Launcher
+from minikafka.testing.run_options import RunOptions
 from minikafka.testing.state import Snapshot
 
 _CLUSTERS_MAX: Final = 4
@@ -21,30 +23,34 @@ _CLUSTERS_MAX: Final = 4
 class ClusterPool:
     """Keeps the most recently used clusters running, one for each set of options."""
 
-    def __init__(self, launcher: Launcher) -> None:
+    def __init__(self, launcher: Launcher, run: RunOptions) -> None:
+        self.run = run
         self._launcher = launcher
-        self._clusters: dict[Cluster, Mapping[str, Any]] = {}
-        self._leased: Cluster | None = None
+        self._clusters: list[Cluster] = []
+        self.leased: Cluster | None = None
         self._left_open: list[str] = []
         self.topic_numbers = count(1)
         # The cluster of `kafka_session`, with the state and the clients that wider fixtures left.
-        self._shared: Cluster | None = None
+        self.shared: Cluster | None = None
         self._baseline: tuple[Snapshot, list[str]] | None = None
 
     def share(self) -> Cluster:
-        """The default cluster, which from now on runs to the end of the session."""
-        self._shared = self._cluster({})
-        return self._shared
+        """The run's cluster, which from now on runs to the end of the session."""
+        self.shared = self._cluster(self.run.cluster)
+        return self.shared
 
     @contextmanager
-    def lease(self, options: Mapping[str, Any]) -> Iterator[Cluster]:
+    def lease(self, arguments: Mapping[str, Any]) -> Iterator[Cluster]:
         """A cluster for one test; afterwards it is reset, or discarded if that fails."""
-        cluster = self._leased = self._cluster(options)
-        if cluster is self._shared and self._baseline is None:
+        cluster = self._cluster(arguments)
+        if cluster is self.shared and self._baseline is None:
             self._baseline = cluster.snapshot(), cluster.clients()
-        baseline = self._baseline if cluster is self._shared else None
+        baseline = self._baseline if cluster is self.shared else None
+        environment = pytest.MonkeyPatch() if cluster is self.shared else self.export(cluster)
+        self.leased = cluster
         yield cluster
-        self._leased = None
+        self.leased = None
+        environment.undo()
         try:
             if baseline is None:
                 self._left_open = cluster.reset()
@@ -54,28 +60,43 @@ class ClusterPool:
             self._discard(cluster)
             raise
 
+    def export(self, cluster: Cluster) -> pytest.MonkeyPatch:
+        """Point the run's environment variables to a cluster, until the result is undone."""
+        environment = pytest.MonkeyPatch()
+        for name, value in self.run.variables(cluster.bootstrap).items():
+            environment.setenv(name, value)
+        return environment
+
+    def forget_baseline(self) -> None:
+        """The next test on the shared cluster begins with the state that it finds."""
+        baseline, self._baseline = self._baseline, None
+        if baseline is not None and self.leased is not self.shared:  # else it is still needed
+            shutil.rmtree(baseline[0].directory, ignore_errors=True)
+
     def close(self) -> None:
         """Close all clusters."""
         for cluster in list(self._clusters):
             self._discard(cluster)
 
-    def _cluster(self, given: Mapping[str, Any]) -> Cluster:
-        options = {"brokers": 1, **given}
-        for cluster, its_options in self._clusters.items():
-            if its_options == options:
-                self._clusters[cluster] = self._clusters.pop(cluster)
+    def _cluster(self, arguments: Mapping[str, Any]) -> Cluster:
+        wanted = Cluster(launcher=self._launcher, **arguments)
+        for cluster in self._clusters:
+            if cluster.options == wanted.options:
+                self._clusters.remove(cluster)
+                self._clusters.append(cluster)
                 return cluster
-        for cluster, its_options in list(self._clusters.items()):
-            wants_its_port = options.get("port") and its_options.get("port")
+        for cluster in list(self._clusters):
+            wants_its_port = wanted.options.port and cluster.options.port
             is_full = len(self._clusters) >= _CLUSTERS_MAX
-            if cluster is not self._shared and (is_full or wants_its_port):
+            if cluster is not self.shared and (is_full or wants_its_port):
                 self._discard(cluster)
-        cluster = Cluster(launcher=self._launcher, **options).start()
-        self._clusters[cluster] = options
-        return cluster
+        self._clusters.append(wanted.start())
+        return wanted
 
     def _discard(self, cluster: Cluster) -> None:
-        del self._clusters[cluster]
+        self._clusters.remove(cluster)
+        if cluster is self.shared:
+            self.shared = self._baseline = None
         cluster.close()
 
     # -- hooks ------------------------------------------------------------------------------------
@@ -84,23 +105,25 @@ class ClusterPool:
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> None:
         """A fixture of a wider scope may change the state that tests begin with."""
         if fixturedef.scope != "function":
-            self._baseline = None
+            self.forget_baseline()
 
     pytest_fixture_post_finalizer = pytest_fixture_setup
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
         """Show the events with a failure."""
         report = (yield).get_result()
         if self._left_open:  # on the report, which xdist carries to the terminal
             report.kafka_clients_left_open, self._left_open = self._left_open, []
-        cluster = self._leased
+        names = getattr(item, "fixturenames", ())
+        is_on_shared = self.run.needs_no_fixture or "kafka_session" in names
+        cluster = self.leased or (self.shared if is_on_shared else None)
         if report.failed and cluster is not None and (events := cluster.events()):
             report.sections.append(("Kafka cluster events", format_events(events)))
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
         """End the faults before fixtures close their clients, which would wait for the brokers."""
-        if self._leased is not None:
+        if self.leased is not None:
             with suppress(ClusterError):  # the reset reports it; fixtures must be torn down
-                self._leased.faults.end_all()
+                self.leased.faults.end_all()

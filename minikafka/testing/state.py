@@ -47,7 +47,7 @@ class StateKeeper:
         self._numbers = count()
         self._rewinds: list[Rewind] = []
         self._first_leader_epoch = 0
-        settings = nodes.call(1, "metadata.settings")
+        settings = nodes.call(nodes.ids[0], "metadata.settings")
         self.empty = Snapshot(f"{nodes.directory}/empty", {}, {}, {}, settings, 0)
 
     def snapshot(self) -> Snapshot:
@@ -65,7 +65,7 @@ class StateKeeper:
                 _layouts(view),
                 {partition: LogState(*state) for partition, state in logs.items()},
                 self._gather("groups.offsets"),
-                nodes.call(1, "metadata.settings"),
+                nodes.call(nodes.ids[0], "metadata.settings"),
                 self._time_machine.offset_ms,
             )
         finally:

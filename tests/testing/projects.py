@@ -29,6 +29,12 @@ def examples() -> dict[str, str]:
     return dict(re.findall(r"```(?:python|java)\n(?:#|//) (\S+)\n(.*?)```", text, re.DOTALL))
 
 
+def recipe(name: str) -> str:
+    """A file in the documentation that belongs into no project but its own."""
+    text = (ROOT / "docs/testing.md").read_text()
+    return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
+
+
 class Project:
     """Has all examples. Its processes are known by their working directory."""
 
@@ -41,7 +47,7 @@ class Project:
             **{key: value for key, value in os.environ.items() if not key.startswith("PYTEST")},
             "TMPDIR": str(self.temporary),
             "PATH": f"{Path(python).parent}{os.pathsep}{os.environ['PATH']}",
-            "PYTHONPATH": "",
+            "PYTHONPATH": f"{ROOT}{os.pathsep}{ROOT}/clients" if python == sys.executable else "",
         }
         self.write("pytest.ini", "[pytest]\n")
         for name, source in examples().items():

@@ -151,7 +151,8 @@ class Metadata:
         if not able:
             raise ValueError(
                 f"cannot move the leader of {topic}-{index} from node {partition.leader} to "
-                f"{leader or 'another'}: its in-sync replicas are {partition.isr}"
+                f"{'another' if leader is None else leader}: "
+                f"its in-sync replicas are {partition.isr}"
             )
         change = PartitionChangeRecord(topic_id=found.topic_id, partition_id=index, leader=able[0])
         return await self._commit([change])

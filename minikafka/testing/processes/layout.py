@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import ExitStack
 from typing import Final, NamedTuple
 
 from minikafka.settings.presets import DEV, replicated, voter_count
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.specs import CLIENT_LISTENER
+from minikafka.testing.processes.options import ClusterOptions
 
 HOST: Final = "127.0.0.1"
 
@@ -38,7 +39,7 @@ class Ports(NamedTuple):
     controller: int
 
 
-def reserve_ports(brokers: int, first_port: int, until: ExitStack) -> dict[int, Ports]:
+def reserve_ports(nodes: Collection[int], first_port: int, until: ExitStack) -> dict[int, Ports]:
     """Ports by node id: those for clients from `first_port` on, or any for 0. ClusterError.
 
     Linux lets a node listen on a port that is also bound here. So nobody else is given the port,
@@ -55,25 +56,30 @@ def reserve_ports(brokers: int, first_port: int, until: ExitStack) -> dict[int, 
                 raise ClusterError(f"cannot listen on {HOST}:{port}: {error}") from None
             return int(sock.getsockname()[1])
 
-        clients = [reserve(first_port and first_port + index) for index in range(brokers)]
-        ports = {node: Ports(port, reserve(), reserve()) for node, port in enumerate(clients, 1)}
+        clients = {node: reserve(first_port and first_port + n) for n, node in enumerate(nodes)}
+        ports = {node: Ports(port, reserve(), reserve()) for node, port in clients.items()}
         if sys.platform == "linux":
             until.push(held.pop_all())
         return ports
 
 
 def node_config(
-    node: int, ports: Mapping[int, Ports], directory: str, given: Mapping[str, str]
+    node: int, ports: Mapping[int, Ports], directory: str, options: ClusterOptions
 ) -> dict[str, str]:
-    """All settings of one node. Raises ValueError if `given` has one that the kit must choose."""
-    own, voters = ports[node], range(1, voter_count(len(ports)) + 1)
-    advertised = f"{CLIENT_LISTENER}://{HOST}:{own.client},INTERNAL://{HOST}:{own.internal}"
+    """All settings of one node. Raises ValueError for a given one that the kit must choose."""
+    own, voters = ports[node], list(ports)[: voter_count(len(ports))]
+    given = dict(options.configs[node])
+    usual = f"{CLIENT_LISTENER}://{options.advertised_host}:{own.client}"
+    advertised = given.pop("advertised.listeners", usual)
+    if "," in advertised or not advertised.upper().startswith(f"{CLIENT_LISTENER}://"):
+        raise ValueError(f"advertised.listeners must be one such as {usual}, not {advertised}")
+    internal = f",INTERNAL://{HOST}:{own.internal}"
     controller = f",CONTROLLER://{HOST}:{own.controller}" if node in voters else ""
     fixed = {
         "node.id": str(node),
         "process.roles": "broker,controller" if node in voters else "broker",
-        "listeners": advertised + controller,
-        "advertised.listeners": advertised,
+        "listeners": f"{CLIENT_LISTENER}://{HOST}:{own.client}{internal}{controller}",
+        "advertised.listeners": advertised + internal,
         "listener.security.protocol.map": ",".join(
             f"{name}:PLAINTEXT" for name in (CLIENT_LISTENER, "INTERNAL", "CONTROLLER")
         ),
@@ -90,14 +96,3 @@ def node_config(
         k: v for k, v in (DEV | replicated(len(ports))).items() if not k.startswith("share.")
     }
     return {**presets, **_DEFAULTS, **given, **fixed}
-
-
-def as_properties(config: Mapping[str, object] | None) -> dict[str, str]:
-    """Python's values as Kafka's properties spell them."""
-    return {key: _as_text(value) for key, value in dict(config or {}).items()}
-
-
-def _as_text(value: object) -> str:
-    if isinstance(value, list | tuple):
-        return ",".join(map(_as_text, value))
-    return str(value).lower() if isinstance(value, bool) else str(value)

@@ -56,7 +56,7 @@ class Nodes:
 
     def __init__(self, launcher: Launcher, specs: Mapping[int, NodeSpec], events: EventLog) -> None:
         self.ids = tuple(specs)
-        self.directory = specs[1].directory
+        self.directory = specs[self.ids[0]].directory
         self.events = events
         self.pids: dict[int, int] = {}
         self.paused: set[int] = set()

@@ -1,0 +1,102 @@
+"""What a test asks of a cluster, checked and in one spelling: equal options make equal clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from minikafka.settings.listeners import parse_host_and_port
+from minikafka.testing.names import api_named
+
+Topics = Iterable[str] | Mapping[str, int | Mapping[str, Any]]
+"""Names; or by name the number of partitions, or the keywords of `Cluster.create_topic`."""
+
+_BROKERS_MAX: Final = 32
+_NODE_ID_MAX: Final = 2**31 - 1
+_NODE_ID_KEYS: Final = ("node.id", "broker.id")
+_TOPIC_KEYWORDS: Final = ("partitions", "replication_factor", "config")
+
+
+class ClusterOptions(NamedTuple):
+    """`configs` has the settings that the test gives to each node, by ascending node id."""
+
+    configs: Mapping[int, Mapping[str, str]]
+    features: Mapping[str, int]
+    api_versions: Mapping[int, int]
+    topics: Mapping[str, Mapping[str, Any]]
+    advertised_host: str
+    port: int
+    fsync: bool
+
+
+def node_configs(
+    brokers: int,
+    first_node_id: int | None,
+    config: Mapping[str, object] | None,
+    broker_config: Mapping[int, Mapping[str, object]] | None,
+) -> dict[int, dict[str, str]]:
+    """The given settings by node id. `node.id` in `config` is the first id. Raises ValueError."""
+    if type(brokers) is not int or not 1 <= brokers <= _BROKERS_MAX:
+        raise ValueError(f"brokers must be from 1 to {_BROKERS_MAX}, not {brokers!r}")
+    shared, own = as_properties(config), broker_config or {}
+    first = _first_id(first_node_id, [shared.pop(key) for key in _NODE_ID_KEYS if key in shared])
+    nodes = list(range(first, first + brokers))
+    for node, settings in own.items():
+        if node not in nodes:
+            raise ValueError(f"broker_config has settings for node {node!r}; there are {nodes}")
+        if not isinstance(settings, Mapping):
+            raise ValueError(f"broker_config wants a dict for each node, not {settings!r}")
+    if brokers > 1 and "advertised.listeners" in shared:
+        raise ValueError(
+            "brokers cannot share advertised.listeners: use advertised_host or broker_config"
+        )
+    return {node: shared | as_properties(own.get(node)) for node in nodes}
+
+
+def _first_id(argument: int | None, settings: list[str]) -> int:
+    named = set(settings) if argument is None else {str(argument), *settings}
+    if len(named) > 1:
+        raise ValueError(f"the first node cannot have the ids {' and '.join(sorted(named))}")
+    text, highest = next(iter(named), "1"), _NODE_ID_MAX - _BROKERS_MAX
+    if not text.isdecimal() or int(text) > highest:
+        raise ValueError(f"the first node id must be from 0 to {highest}, not {text}")
+    return int(text)
+
+
+def topic_arguments(topics: Topics | None) -> dict[str, dict[str, Any]]:
+    """The keywords of `Cluster.create_topic` by name. Raises ValueError."""
+    if not isinstance(topics, Mapping):
+        return {name: {} for name in ([topics] if isinstance(topics, str) else topics or ())}
+    found = {}
+    for name, given in topics.items():
+        keywords: Any = {"partitions": given} if isinstance(given, int) else given
+        if not isinstance(keywords, Mapping) or keywords.keys() - _TOPIC_KEYWORDS:
+            raise ValueError(
+                f"topic {name} wants a number of partitions or a dict of "
+                f"{', '.join(_TOPIC_KEYWORDS)}, not {given!r}"
+            )
+        found[name] = {k: as_properties(v) if k == "config" else v for k, v in keywords.items()}
+    return found
+
+
+def versions_by_key(api_versions: Mapping[str, int] | None) -> dict[int, int]:
+    """The same by API key. Raises ValueError."""
+    return {api_named(api).value: last for api, last in (api_versions or {}).items()}
+
+
+def require_host(host: str) -> str:
+    """`host`, if it is a name or an IPv4 address. Raises ValueError."""
+    if not host or ":" in host or parse_host_and_port(f"{host}:0") is None:
+        raise ValueError(f"advertised_host wants a host without port or scheme, not {host!r}")
+    return host
+
+
+def as_properties(config: Mapping[str, object] | None) -> dict[str, str]:
+    """Python's values as Kafka's properties spell them."""
+    return {key: _as_text(value) for key, value in dict(config or {}).items()}
+
+
+def _as_text(value: object) -> str:
+    if isinstance(value, list | tuple):
+        return ",".join(map(_as_text, value))
+    return str(value).lower() if isinstance(value, bool) else str(value)

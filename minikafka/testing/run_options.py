@@ -1,0 +1,115 @@
+"""The text of pytest's ini options and flags, as the arguments of `Cluster`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+_ADDRESS_PARTS: Final = ("bootstrap", "host", "port")
+_PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
+
+
+class RunOptions(NamedTuple):
+    """The arguments of the run's `Cluster`, and by environment variable its value's template."""
+
+    cluster: Mapping[str, Any]
+    env: Mapping[str, str]
+
+    @property
+    def needs_no_fixture(self) -> bool:
+        """Whether tests can reach the cluster without asking for it."""
+        return bool(self.env or self.cluster.get("port"))
+
+    def variables(self, bootstrap: str) -> dict[str, str]:
+        """The environment that leads to the cluster at `bootstrap`."""
+        host, port = bootstrap.split(",")[0].split(":")
+        parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port), strict=True))
+        return {
+            name: _PLACEHOLDER.sub(lambda found: parts[found[1]], template)
+            for name, template in self.env.items()
+        }
+
+
+def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
+    """`given` has the lines of each option, without its prefix; a later line wins. ValueError."""
+    values = {}
+    for name, lines in given.items():
+        try:
+            values[name] = _PARSERS[name](lines)
+        except ValueError as error:
+            raise ValueError(f"minikafka_{name}: {error}") from None
+    env = values.pop("env", {})
+    return RunOptions(values, env)
+
+
+def _number(text: str) -> int:
+    if not text.strip().isdecimal():
+        raise ValueError(f"{text!r} is not a number")
+    return int(text)
+
+
+def _pairs(lines: Iterable[str]) -> dict[str, str]:
+    pairs = {}
+    for line in lines:
+        key, equals, value = map(str.strip, line.partition("="))
+        if not (key and equals):
+            raise ValueError(f"{line!r} is not KEY=VALUE")
+        pairs[key] = value
+    return pairs
+
+
+def _levels(lines: Iterable[str]) -> dict[str, int]:
+    return {key: _number(value) for key, value in _pairs(lines).items()}
+
+
+def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
+    nodes: dict[int, dict[str, str]] = {}
+    for line in lines:
+        found = re.fullmatch(r"(\d+)\s*:(.+)", line)
+        if found is None:
+            raise ValueError(f"{line!r} is not NODE:KEY=VALUE")
+        nodes.setdefault(int(found[1]), {}).update(_pairs([found[2]]))
+    return nodes
+
+
+def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
+    topics: dict[str, dict[str, Any]] = {}
+    for line in lines:
+        name = None
+        for word in line.split():
+            if "=" in word and name is not None:
+                topics[name].setdefault("config", {}).update(_pairs([word]))
+            elif re.fullmatch(r"[\w.-]+(:\d+){0,2}", word):
+                name, *counts = word.split(":")
+                keywords = zip(("partitions", "replication_factor"), map(int, counts), strict=False)
+                topics[name] = dict(keywords)
+            else:
+                raise ValueError(f"{word!r} is not NAME[:PARTITIONS[:REPLICAS]]")
+    return topics
+
+
+def _templates(lines: Iterable[str]) -> dict[str, str]:
+    templates: dict[str, str] = {}
+    for line in lines:
+        templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), "{bootstrap}")
+    for name, template in templates.items():
+        if not re.fullmatch(r"[\w.-]+", name):
+            raise ValueError(f"{name!r} is not the name of a variable")
+        if unknown := set(_PLACEHOLDER.findall(template)).difference(_ADDRESS_PARTS):
+            raise ValueError(f"{{{min(unknown)}}} is none of {{bootstrap}}, {{host}}, {{port}}")
+    return templates
+
+
+_PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
+    "brokers": lambda lines: _number(lines[-1]),
+    "config": _pairs,
+    "broker_config": _by_node,
+    "features": _levels,
+    "api_versions": _levels,
+    "topics": _topics,
+    "port": lambda lines: _number(lines[-1]),
+    "first_node_id": lambda lines: _number(lines[-1]),
+    "advertised_host": lambda lines: lines[-1],
+    "env": _templates,
+}

@@ -1,0 +1,206 @@
+"""The run's cluster, and the kit beside a project's own names, in pytest runs of their own."""
+
+import socket
+import sys
+
+import pytest
+from testing.projects import Project, recipe
+
+CONFTEST = """
+import os, pytest
+
+AT_IMPORT = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
+
+@pytest.fixture
+def at_import():
+    return AT_IMPORT
+"""
+CONFIGURED = """
+import os, pytest
+from minikafka.testing import connect
+from minikafka_client import Admin, NewTopic, Producer
+
+def send(topic):
+    with connect(Producer, os.environ["KAFKA_BOOTSTRAP_SERVERS"]) as producer:
+        return producer.send(topic, b"x", key=b"k").offset
+
+def test_all_is_one_cluster(kafka, kafka_session, at_import):
+    assert kafka is kafka_session and kafka.bootstrap == at_import
+    assert os.environ["BROKER_URL"] == f"kafka://{kafka.addresses[1]}"
+    assert {name: len(each) for name, each in kafka.topics().items()} == {"orders": 3, "prices": 1}
+    assert send("orders") == 0
+
+def test_without_a_fixture_is_not_undone():
+    assert send("orders") == 0
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_with_a_fixture_is_undone(kafka, again):
+    assert send("orders") == 1
+
+@pytest.mark.kafka(brokers=2, config={"auto.create.topics.enable": False})
+def test_a_marker_that_changes_nothing(kafka, kafka_session):
+    assert kafka is kafka_session
+
+@pytest.mark.kafka(brokers=1, topics={"prices": {"replication_factor": 1}, "own": 1})
+def test_a_marker_adds_to_the_options(kafka, at_import):
+    assert os.environ["KAFKA_BOOTSTRAP_SERVERS"] == kafka.bootstrap != at_import
+    assert list(kafka.topics()) == ["orders", "own", "prices"]
+
+def test_earlier_events(kafka_session):
+    kafka_session.create_topic("earlier")
+
+def test_fails_without_a_fixture(at_import):
+    assert os.environ["KAFKA_BOOTSTRAP_SERVERS"] == at_import
+    with connect(Admin, at_import) as admin:
+        admin.create_topic(NewTopic("later", 1))
+    assert False
+"""
+WORKER = """
+import os, pathlib, socket
+
+def test_it(kafka, at_import, worker_id):
+    assert kafka.bootstrap == at_import
+    socket.create_connection(("127.0.0.1", int(os.environ["FIXED"]))).close()
+    pathlib.Path(f"{worker_id}.address").write_text(at_import)
+"""
+WIDER = """
+import pytest
+
+@pytest.fixture(scope="class")
+def service(kafka_session):
+    return kafka_session.create_topic("orders")
+
+def test_settings_without_an_early_start(service, kafka, request):
+    assert len(kafka.topics()["orders"]) == 2
+
+@pytest.mark.kafka(config={"num.partitions": 3})
+class TestMarked:
+    def test_is_told(self, service): pass
+    def test_has_no_service(self, kafka, kafka_topic):
+        assert len(kafka.topics()[kafka_topic]) == 3
+
+@pytest.mark.kafka(config={"num.partitions": 3})
+@pytest.mark.parametrize("passes", [True, False])
+def test_two_clusters(service, kafka, passes):
+    assert passes
+"""
+OWN_NAMES = """
+import pytest
+
+class TestOwn:
+    @pytest.fixture
+    def kafka_cluster(self, kafka):
+        return kafka.addresses
+
+    @pytest.mark.kafka("slow", image="kafka:3")
+    def test_one(self, kafka_cluster):
+        assert len(kafka_cluster) == 1
+
+class TestExtended:
+    @pytest.fixture
+    def kafka_cluster(self, kafka_cluster):
+        return kafka_cluster.addresses
+
+    def test_three(self, kafka, kafka_cluster):
+        assert len(kafka_cluster) == 3
+
+def test_asked_for_late(request):
+    assert len(request.getfixturevalue("kafka_cluster").addresses) == 3
+
+@pytest.mark.kafka(brokers=1, confg={})
+def test_misspelt(kafka): pass
+"""
+NO_CODEC = """
+import pytest
+from confluent_kafka import Producer
+from minikafka.testing import ClusterError
+
+def test_it(kafka, kafka_topic):
+    producer = Producer({"bootstrap.servers": kafka.bootstrap, "compression.type": "zstd"})
+    producer.produce(kafka_topic, bytes(1000))
+    producer.flush()
+    with pytest.raises(ClusterError, match=r"^zstd needs the extra minikafka.compression.: pip"):
+        kafka.wait_for_records(kafka_topic)
+"""
+OLDER_PYTHON = """
+import os, pytest
+
+BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_it(kafka, again):
+    assert kafka("topics") == {}
+    assert kafka("create_topic", name="orders") == "orders"
+"""
+
+
+@pytest.fixture
+def project(tmp_path):
+    return Project(tmp_path)
+
+
+def test_the_documented_options_give_one_cluster_to_all_tests(project):
+    project.write("pytest.ini", recipe("pytest.ini"))
+    project.write("conftest.py", CONFTEST)
+    project.environment["KAFKA_BOOTSTRAP_SERVERS"] = "overwritten"
+    said = project.run(*project.pytest(project.write("test_it.py", CONFIGURED)), code=1)
+    assert "1 failed, 7 passed" in said, said
+    events = said.partition("Kafka cluster events")[2]
+    assert "later created" in events
+    assert "earlier" not in events
+    assert project.leftovers() == []
+
+
+def test_each_worker_has_its_own_and_the_fixed_port_is_shared(project):
+    project.write("conftest.py", CONFTEST)
+    with socket.socket() as held:  # as the kit holds its ports
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        held.bind(("127.0.0.1", 0))
+        port = held.getsockname()[1]
+        # As if a worker had started this run.
+        project.environment |= {"FIXED": str(port), "PYTEST_XDIST_WORKER": "gw7"}
+        flags = (f"--minikafka-port={port}", "--minikafka-env=KAFKA_BOOTSTRAP_SERVERS")
+        xdist = ("-p", "xdist.plugin", "-n2", "--dist=each")
+        said = project.run(*project.pytest(*xdist, *flags, project.write("test_it.py", WORKER)))
+    addresses = {path.read_text() for path in project.directory.glob("*.address")}
+    assert len(addresses - {f"127.0.0.1:{port}"}) == 2
+    assert f"the workers shared the cluster on port {port}" in said
+    assert project.leftovers() == []
+
+
+def test_a_marker_cannot_reach_the_wider_fixtures(project):
+    flag = "--minikafka-config=num.partitions=2"
+    said = project.run(*project.pytest(flag, project.write("test_it.py", WIDER)), code=1)
+    assert "1 failed, 3 passed, 1 error" in said, said
+    assert "service uses kafka_session, which is one for the whole run" in said
+    assert "the kafka marker of TestMarked" in said
+    assert said.count("Two Kafka clusters") == 1
+
+
+def test_a_project_may_have_its_own_of_our_names(project):
+    project.write("pytest.ini", "[pytest]\nmarkers = kafka: needs a broker")
+    project.write("conftest.py", "def pytest_addoption(parser): parser.addoption('--kafka-port')")
+    said = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
+    assert "3 passed, 1 error" in said, said
+    assert "fsync), not 'confg'" in said
+
+
+def test_a_cluster_that_cannot_start_ends_the_run_with_a_sentence(project, one):
+    flag = f"--minikafka-port={one.bootstrap.partition(':')[2]}"
+    said = project.run(*project.pytest(flag), code=pytest.ExitCode.USAGE_ERROR)
+    assert said.startswith(f"ERROR: minikafka: cannot listen on {one.bootstrap}")
+    assert project.leftovers() == []
+
+
+def test_a_missing_codec_is_not_waited_for(project):
+    project.write("cramjam.py", "raise ImportError")
+    assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", NO_CODEC)))
+
+
+def test_the_recipe_for_an_older_python(project):
+    project.write("conftest.py", recipe("conftest.py"))
+    (project.directory / ".minikafka").symlink_to(sys.prefix)
+    project.environment |= {"HOME": str(project.directory), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    file = project.write("test_it.py", OLDER_PYTHON)
+    assert "2 passed" in project.run(project.python, "-m", "pytest", "-Werror", file)
+    assert project.leftovers() == []

@@ -1,0 +1,100 @@
+"""What is asked of a cluster: by pytest's options, and by the arguments of `Cluster`."""
+
+import pytest
+from confluent_kafka.admin import AdminClient
+from testing.foreign_clients import PATIENCE_S
+
+from minikafka.testing import Cluster
+from minikafka.testing.run_options import parse_run_options
+
+
+def advertised(cluster):
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+    brokers = admin.list_topics(timeout=PATIENCE_S).brokers
+    return {node: f"{each.host}:{each.port}" for node, each in brokers.items()}
+
+
+def test_lines_become_arguments_and_the_later_one_wins():
+    run = parse_run_options(
+        {
+            "brokers": ["2", "3"],
+            "config": ["a = 1", "b=x=y", "a=2"],
+            "broker_config": ["0:listener=a://b:1", "0: c=2"],
+            "api_versions": ["Produce=7"],
+            "topics": ["a b:2", "c:1:3 cleanup.policy=compact,delete"],
+            "env": ["A B", 'C={"host": "{host}", "port": {port}}'],
+        }
+    )
+    compacted = {"cleanup.policy": "compact,delete"}
+    assert run.cluster == {
+        "brokers": 3,
+        "config": {"a": "2", "b": "x=y"},
+        "broker_config": {0: {"listener": "a://b:1", "c": "2"}},
+        "api_versions": {"Produce": 7},
+        "topics": {
+            "a": {},
+            "b": {"partitions": 2},
+            "c": {"partitions": 1, "replication_factor": 3, "config": compacted},
+        },
+    }
+    both = "h:1,h:2"
+    assert run.variables(both) == {"A": both, "B": both, "C": '{"host": "h", "port": 1}'}
+
+
+@pytest.mark.parametrize(
+    ("name", "line", "said"),
+    [
+        ("port", "-1", "not a number"),
+        ("config", "num.partitions", "not KEY=VALUE"),
+        ("broker_config", "broker.rack=a", "not NODE:KEY=VALUE"),
+        ("topics", "orders:many", "not NAME"),
+        ("topics", "retention.ms=1", "not NAME"),
+        ("env", "A,B", "not the name"),
+        ("env", "A={address}", "{address} is none of"),
+    ],
+)
+def test_a_wrong_line_is_explained(name, line, said):
+    with pytest.raises(ValueError, match=f"minikafka_{name}: .*{said}"):
+        parse_run_options({name: [line]})
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ({"first_node_id": -1}, "from 0 to"),
+        ({"first_node_id": 0, "config": {"node.id": 1}}, "ids 0 and 1"),
+        ({"broker_config": {2: {}}}, r"node 2; there are \[1\]"),
+        ({"broker_config": {1: {"node.id": 2}}}, "sets node.id itself"),
+        ({"advertised_host": "localhost:9092"}, "without port"),
+        ({"brokers": 2, "config": {"advertised.listeners": "PLAINTEXT://a:1"}}, "cannot share"),
+        ({"config": {"advertised.listeners": "OUTSIDE://a:1"}}, "such as PLAINTEXT://"),
+        ({"topics": {"t": {"partition": 2}}}, "a dict of partitions"),
+        ({"topics": {"t": {"replication_factor": 2}}}, "[Rr]eplication factor"),
+    ],
+)
+def test_wrong_arguments_are_explained(launcher, arguments, said):
+    with pytest.raises(ValueError, match=said):
+        Cluster(launcher=launcher, **arguments).start()
+
+
+def test_nodes_from_0_with_racks_and_topics_that_outlast_a_reset(launcher):
+    racks = {node: {"broker.rack": rack} for node, rack in enumerate("aab")}
+    topics = {"t": {"partitions": 6, "replication_factor": 2}}
+    arguments = {"first_node_id": 0, "advertised_host": "localhost", "broker_config": racks}
+    with Cluster(3, topics=topics, launcher=launcher, **arguments) as cluster:
+        assert list(cluster.addresses) == [0, 1, 2]
+        assert cluster.bootstrap.count("localhost:") == 3
+        assert advertised(cluster) == cluster.addresses
+        cluster.create_topic("other")
+        with cluster.faults.kill(0):
+            assert cluster.controller() != 0
+        cluster.reset()
+        assert list(cluster.topics()) == ["t"]
+        assert [2 in each.replicas for each in cluster.topics()["t"]] == [True] * 6
+
+
+def test_the_settings_of_a_container_and_the_address_of_a_proxy(launcher, one):
+    config = {"node.id": 0, "advertised.listeners": f"PLAINTEXT://{one.bootstrap}"}
+    with Cluster(config=config, launcher=launcher) as cluster:
+        assert advertised(cluster) == {0: one.bootstrap}
+        assert cluster.addresses[0] != one.bootstrap
