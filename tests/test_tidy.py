@@ -94,6 +94,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/records/crc.py", rules.imports, "crc32c", _OPTIONAL),
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),
+    ("minikafka/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
+    ("minikafka/security/sasl/node*.py", rules.imports, "", _OPTIONAL),
     ("minikafka/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
 )
 

@@ -127,7 +127,8 @@ class Broker:
         self._age_clock = self._given_age_clock or AgeClock(loop, self._wall_clock)
         self._purgatory = Purgatory(loop)
         try:
-            self._security = NodeSecurity(self._settings)  # before anything is written
+            # Before anything is written.
+            self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
             await self._start()
         except _REASONS as error:
             await self._close()
@@ -189,6 +190,8 @@ class Broker:
         )
         self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
         quorum.on_publish(self._dynamic_config.publish)
+        self._dynamic_config.follow(self._security.reconfigure)
+        await self._security.start(quorum.image)
         server = None
         if controller is not None:
             server = ControllerServer(

@@ -23,6 +23,7 @@ from minikafka.settings.accepted import is_removed
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
 from minikafka.settings.presets import ALONE, DATA_DIRECTORY, DEV
+from minikafka.settings.sasl import require_allowed_urls, system_properties
 from minikafka.settings.text_file import TextFileError
 
 USAGE_ERROR = 2
@@ -49,7 +50,8 @@ def run_command(words: Sequence[str]) -> int:
             temporary = line.dev and not _names_a_directory(loaded)
             if temporary:
                 loaded.values["log.dirs"] = _temporary_directory(until_the_end)
-            settings = loaded.settings()
+            settings = loaded.settings(system_properties(os.environ))
+            require_allowed_urls(settings.originals, settings.system_properties)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
         set_up_logging(settings.minikafka_log_level)

@@ -22,10 +22,10 @@ class Loaded(NamedTuple):
     unknown: list[tuple[str, str | None]]
     references: dict[str, str]
 
-    def settings(self) -> BrokerSettings:
+    def settings(self, system_properties: Mapping[str, str] | None = None) -> BrokerSettings:
         """SettingError: as `BrokerSettings.parse`, but without a value that a provider gave."""
         try:
-            return BrokerSettings.parse(self.values)
+            return BrokerSettings.parse(self.values, system_properties)
         except SettingError as error:
             if error.key not in self.references:
                 raise

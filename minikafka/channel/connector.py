@@ -15,6 +15,7 @@ from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVers
 from minikafka.protocol.types import Buffer
 
 C = TypeVar("C", bound=Channel)
+NODE_SOFTWARE: Final = ("minikafka", "1")
 _API_VERSIONS_MAX_BYTES: Final = 1 << 20
 
 
@@ -24,7 +25,7 @@ async def open_channel(
     *,
     client_id: str | None,
     timeout_s: float,
-    software: tuple[str, str] = ("minikafka", "1"),
+    software: tuple[str, str] = NODE_SOFTWARE,
     ssl: Any = None,
 ) -> Channel:
     """Connect and agree on versions, both within `timeout_s`. Raises ConnectFailed.

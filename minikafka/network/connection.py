@@ -24,6 +24,7 @@ from minikafka.network.mute_state import (
 )
 from minikafka.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.network.response_sender import ResponseSender
+from minikafka.network.sasl_gate import PendingLogins, SaslGate
 from minikafka.protocol.principal import ANONYMOUS
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
@@ -32,6 +33,8 @@ logger = logging.getLogger(__name__)
 
 class ConnectionServer(RequestServer, Protocol):
     """The server that has accepted a connection, as the connection sees it."""
+
+    logins: PendingLogins
 
     def admit(self, connection: "Connection") -> str | None:
         """Take the connection in, or the reason for not doing so."""
@@ -94,6 +97,10 @@ class Connection(asyncio.BufferedProtocol):
         peer = transport.get_extra_info("peername")
         if peer:
             self.peer = (intern(peer[0]), peer[1])  # many clients have many connections
+        if self.security.sasl is not None:
+            self.receiver.gate = SaslGate(
+                self, self.receiver, self.security.sasl, self._server, self._server.logins
+            )
         refusal = self._server.admit(self)
         if refusal:
             self.abort(refusal, logging.WARNING)
@@ -106,6 +113,8 @@ class Connection(asyncio.BufferedProtocol):
         """Called once, whoever closed the connection."""
         self.mute_state.reasons |= CLOSED
         self.receiver.drop()
+        self.receiver.gate = None
+        self._server.logins.remove(self)
         self._server.forget(self)
         self.sender.close()
         self.responses.lose_all()

@@ -10,7 +10,7 @@ is, too, while the connection's `MuteState` has a reason.
 import asyncio
 from typing import Protocol
 
-from minikafka.network.exchange import WAITING, ResponseQueue, Serve, is_produce
+from minikafka.network.exchange import WAITING, Exchange, ResponseQueue, Serve, is_produce
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import (
     PREFIX_BYTES,
@@ -35,6 +35,20 @@ class RequestServer(Protocol):
         ...
 
 
+class Gate(Protocol):
+    """Stands between one connection and `RequestServer.serve`: see `sasl_gate`."""
+
+    frame_max_bytes: int
+
+    def serve(self, exchange: Exchange, frame: memoryview) -> None:
+        """Takes each frame in the place of the server."""
+        ...
+
+    def holds(self, size: int) -> None:
+        """The connection has come to hold so many bytes of the server's memory."""
+        ...
+
+
 class RequestReceiver:
     """Cuts what is read into frames and hands each to `server.serve`, when its turn has come.
 
@@ -52,6 +66,7 @@ class RequestReceiver:
         "_server",
         "_waiting",
         "active",
+        "gate",
     )
 
     def __init__(self, server: RequestServer, queue: ResponseQueue) -> None:
@@ -63,6 +78,7 @@ class RequestReceiver:
         self._waiting: memoryview | None = None
         self._resuming = False
         self.active = True
+        self.gate: Gate | None = None
 
     @property
     def buffer_bytes(self) -> int:
@@ -101,11 +117,12 @@ class RequestReceiver:
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
         """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
         server, queue = self._server, self._queue
-        limit = server.limits.request_max_bytes
         position = 0
         queue.sender.collected = []
         while end - position >= PREFIX_BYTES:
             (size,) = unpack_size(data, position)
+            gate = self.gate
+            limit = server.limits.request_max_bytes if gate is None else gate.frame_max_bytes
             if size > limit or size <= 0:
                 queue.fail(ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed"))
                 break
@@ -116,7 +133,7 @@ class RequestReceiver:
             if (queue or queue.mute_state.reasons) and not self._may_serve(frame):
                 break
             position = stop
-            queue.serve(server.serve, frame)
+            queue.serve((gate or server).serve, frame)
         queue.sender.uncork()
         return data[position:end]
 
@@ -128,7 +145,7 @@ class RequestReceiver:
             return
         self._buffer = None
         self._queue.mute_state.frame_waits = False
-        queue.serve(self._server.serve, buffer.view)
+        queue.serve((self.gate or self._server).serve, buffer.view)
         self._memory.free(self, buffer)
 
     def _may_serve(self, frame: memoryview) -> bool:
@@ -155,11 +172,15 @@ class RequestReceiver:
             self._waiting = memoryview(bytearray(rest))
             self._memory.charge(len(rest))
             self._let_frame_wait()
-            return
-        (size,) = unpack_size(rest)
-        buffer = self._buffer = self._memory.allocate(size, rest[PREFIX_BYTES:])
-        if buffer.filled == buffer.granted:
-            self._grow(buffer)
+            held_bytes = len(rest)
+        else:
+            (size,) = unpack_size(rest)
+            buffer = self._buffer = self._memory.allocate(size, rest[PREFIX_BYTES:])
+            if buffer.filled == buffer.granted:
+                self._grow(buffer)
+            held_bytes = max(size, buffer.charged)
+        if self.gate is not None:
+            self.gate.holds(held_bytes)
 
     def _grow(self, buffer: RequestBuffer) -> None:
         if not self._memory.grow(self, buffer):

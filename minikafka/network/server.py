@@ -15,6 +15,7 @@ from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
 from minikafka.network.request_receiver import RequestReceiver
+from minikafka.network.sasl_gate import PendingLogins
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger(__name__)
@@ -54,6 +55,7 @@ class Server:
         self.serve = serve
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
+        self.logins = PendingLogins(self.loop)
         self.connections: dict[Connection, None] = {}
         self.refused_count = 0
         self.idle_closed_count = 0

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from minikafka.security.sasl.listener import SaslListener
 
 
 class ListenerSecurity(NamedTuple):
     """The security of one listener; `protocol` is one of Kafka's four security protocols."""
 
     protocol: str
+    sasl: SaslListener | None = None
 
 
 PLAINTEXT: Final = ListenerSecurity("PLAINTEXT")

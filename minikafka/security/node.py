@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING
 
 from minikafka.security.channel_builder import ChannelBuilder
@@ -10,8 +11,14 @@ from minikafka.security.listener import ListenerSecurity
 from minikafka.settings.derived import security_protocols
 
 if TYPE_CHECKING:
+    from minikafka.metadata.image import MetadataImage
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.security.sasl.node import NodeSasl
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.listeners import Listener
+
+logger = logging.getLogger("minikafka.security")
 
 
 class NodeSecurity:
@@ -21,9 +28,18 @@ class NodeSecurity:
     `controller.listener.names`; each uses the settings of that listener, as in Kafka.
     """
 
-    def __init__(self, settings: BrokerSettings) -> None:
-        """Raises SecurityConfigError."""
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        wall_clock: WallClock | None = None,
+        scope: Scope | None = None,
+    ) -> None:
+        """Only SASL needs the clock, and the scope for its tasks. Raises SecurityConfigError."""
         self._settings = settings
+        self._wall_clock = wall_clock
+        self._scope = scope
+        self._image: MetadataImage | None = None
+        self._sasl: NodeSasl | None = None
         self._listeners: dict[tuple[str, str], ListenerSecurity] = {}
         for listener in settings.listeners:
             self.of_listener(listener)
@@ -39,17 +55,50 @@ class NodeSecurity:
             self._listeners[key] = self._listener_security(*key)
         return self._listeners[key]
 
+    async def start(self, image: MetadataImage) -> None:
+        """Before anybody is let in; `image` is the node's. Raises SecurityConfigError."""
+        self._image = image
+        if self._sasl is not None:
+            self._sasl.credentials.image = image
+            await self._sasl.keys_loaded()
+
+    def validate(self, settings: BrokerSettings) -> None:
+        """SecurityConfigError if `reconfigure` could not follow these settings."""
+        if any(each.security_protocol.startswith("SASL") for each in settings.listeners):
+            self._node_sasl().validate(settings)
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """The settings in effect; connections that are open keep what they have."""
+        self._settings = settings
+        try:
+            if self._sasl is not None:
+                self._sasl.reconfigure(settings)
+        except SecurityConfigError as error:
+            logger.error("logins stay as they were: %s", error)
+
+    def _node_sasl(self) -> NodeSasl:
+        if self._sasl is None:
+            from minikafka.security.sasl.node import NodeSasl
+
+            assert self._wall_clock is not None, "a node with SASL has a clock"
+            assert self._scope is not None, "a node with SASL has a scope"
+            self._sasl = NodeSasl(self._settings, self._wall_clock, self._scope)
+            if self._image is not None:
+                self._sasl.credentials.image = self._image
+        return self._sasl
+
     def _listener_security(self, name: str, protocol: str) -> ListenerSecurity:
         _require_built(name, protocol)
-        return ListenerSecurity(protocol)
+        sasl = self._node_sasl().of_listener(self._settings, name) if "SASL" in protocol else None
+        return ListenerSecurity(protocol, sasl)
 
     def _channel_builder(self, name: str) -> ChannelBuilder:
-        _require_built(name, security_protocols(self._settings)[name])
-        return ChannelBuilder()
+        protocol = security_protocols(self._settings)[name]
+        _require_built(name, protocol)
+        login = self._node_sasl().login(self._settings, name) if "SASL" in protocol else None
+        return ChannelBuilder(login)
 
 
 def _require_built(name: str, protocol: str) -> None:
     if protocol.endswith("SSL"):
         raise SecurityConfigError(f"the listener {name} wants {protocol}: this version has no TLS")
-    if protocol.startswith("SASL"):
-        raise SecurityConfigError(f"the listener {name} wants {protocol}: this version has no SASL")

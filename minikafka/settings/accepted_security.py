@@ -12,35 +12,19 @@ allow.everyone.if.no.acl.found: boolean = false, internal
     What the standard authorizer says where no ACL applies.
 principal.builder.class: class = \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per-broker
-    A Java class that derives principals from connections. Java classes cannot be loaded here.
+    What derives principals from connections. Any class but Kafka's own ends the start.
 security.providers: string = null, relied_upon
     Java security providers. They mean nothing here.
-delegation.token.secret.key: password = null
-    The secret that signs delegation tokens, the same on all nodes. Unset: no tokens.
 delegation.token.max.lifetime.ms: long = 604800000, 1..
     A delegation token cannot be renewed beyond this age.
 delegation.token.expiry.time.ms: long = 86400000, 1..
     A delegation token is valid for this long unless it is renewed.
 delegation.token.expiry.check.interval.ms: long = 3600000, 1..
     How often expired delegation tokens are searched for.
-sasl.enabled.mechanisms: list = GSSAPI, per-broker
-    The SASL mechanisms on offer.
-sasl.mechanism.inter.broker.protocol: string = GSSAPI, per-broker
-    The SASL mechanism between brokers.
-sasl.mechanism.controller.protocol: string = GSSAPI
-    The SASL mechanism towards controllers.
-sasl.jaas.config: password = null, per-broker
-    The JAAS entry of a listener's mechanism; with the prefix listener.name.NAME.MECHANISM.
-sasl.server.max.receive.size: int = 524288
-    The largest message before a connection is authenticated.
-sasl.server.callback.handler.class: class = null
-    A Java class that checks credentials. Java classes cannot be loaded here.
 sasl.client.callback.handler.class: class = null
-    A Java class that supplies credentials. Java classes cannot be loaded here.
-sasl.login.callback.handler.class: class = null
-    A Java class that logs in. Java classes cannot be loaded here.
+    What supplies credentials. Any class but Kafka's own ends the start.
 sasl.login.class: class = null
-    A Java class that logs in. Java classes cannot be loaded here.
+    What logs in. Any class but Kafka's own ends the start.
 sasl.login.connect.timeout.ms: int = null
     How long to wait for a connection to the OAuth provider.
 sasl.login.read.timeout.ms: int = null
@@ -91,38 +75,14 @@ sasl.oauthbearer.assertion.private.key.passphrase: password = null
     The passphrase of that key.
 sasl.oauthbearer.assertion.template.file: string = null
     A file with claims and headers of client assertions.
-sasl.oauthbearer.client.credentials.client.id: string = null
-    The client id for the OAuth provider.
-sasl.oauthbearer.client.credentials.client.secret: password = null
-    The client secret for the OAuth provider.
-sasl.oauthbearer.clock.skew.seconds: int = 30
-    By how much the OAuth provider's clock may differ.
-sasl.oauthbearer.expected.audience: list =
-    A token must be made for one of these audiences. Empty: any.
-sasl.oauthbearer.expected.issuer: string = null
-    A token must be issued by this issuer. Unset: any.
-sasl.oauthbearer.jwks.endpoint.url: string = null
-    Where the keys that verify tokens are.
-sasl.oauthbearer.jwks.endpoint.refresh.ms: long = 3600000
-    How often those keys are fetched anew.
-sasl.oauthbearer.jwks.endpoint.retry.backoff.ms: long = 100
-    The first pause between attempts to fetch them.
-sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms: long = 10000
-    The longest pause between attempts to fetch them.
 sasl.oauthbearer.jwt.retriever.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
-    A Java class that gets tokens. Java classes cannot be loaded here.
+    What gets tokens. Any class but Kafka's own ends the start.
 sasl.oauthbearer.jwt.validator.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
-    A Java class that checks tokens. Java classes cannot be loaded here.
-sasl.oauthbearer.scope: string = null
-    The scope that is asked for with a token.
+    What checks tokens. Any class but Kafka's own ends the start.
 sasl.oauthbearer.scope.claim.name: string = scope
     The claim that holds the scope.
-sasl.oauthbearer.sub.claim.name: string = sub
-    The claim that holds the subject.
-sasl.oauthbearer.token.endpoint.url: string = null
-    Where the OAuth provider issues tokens.
 ssl.allow.dn.changes: boolean = false
     Whether a new certificate may carry another distinguished name.
 ssl.allow.san.changes: boolean = false

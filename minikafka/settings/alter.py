@@ -150,7 +150,7 @@ def alter_broker(
         for key, text in changed.items():
             if any(f"${{{name}:" in text for name in providers):
                 # Resolving it would let any client read this node's files and environment.
-                raise SettingError(key, text, "config providers are only read at the start")
+                raise SettingError(key, "${…}", "config providers are only read at the start")
             declared = find_setting(unprefixed(key))
             if declared is not None:
                 declared.parse(text)

@@ -11,6 +11,7 @@ from minikafka.settings.group_limits import require_group_limits
 from minikafka.settings.listeners import Listener
 from minikafka.settings.node import NodeSettings
 from minikafka.settings.quorum import Voter
+from minikafka.settings.sasl import require_known_class
 
 __all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"]
 
@@ -37,7 +38,9 @@ class BrokerSettings(NodeSettings):
     """
 
     @classmethod
-    def parse(cls, values: Mapping[str, str]) -> "BrokerSettings":
+    def parse(
+        cls, values: Mapping[str, str], system_properties: Mapping[str, str] | None = None
+    ) -> "BrokerSettings":
         """The settings that `values` (key → text) describe; unknown keys are passed over.
 
         Without `process.roles` they describe a node that stands alone: `parse({})` is a broker
@@ -51,12 +54,14 @@ class BrokerSettings(NodeSettings):
             given = with_node_and_broker_id(standalone(given))
         settings = cls()
         settings.originals = given
+        settings.system_properties = system_properties or {}
         held: dict[str, Any] = {s.attribute: s.default for s in cls.declarations.values()}
         for key, text in given.items():
             declared = find_setting(unprefixed(key))
             if declared is None:
                 continue
             value = declared.parse(text)
+            require_known_class(key, declared.key, value)
             if key in cls.declarations:
                 held[declared.attribute] = value
         settings._assign(held)
@@ -69,7 +74,8 @@ class BrokerSettings(NodeSettings):
         self, cluster_dynamic: Mapping[str, str], broker_dynamic: Mapping[str, str]
     ) -> "BrokerSettings":
         """The settings in effect under configs altered at run time (KIP-226)."""
-        return BrokerSettings.parse({**self.originals, **cluster_dynamic, **broker_dynamic})
+        values = {**self.originals, **cluster_dynamic, **broker_dynamic}
+        return BrokerSettings.parse(values, self.system_properties)
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
         """The value of any known broker key, also of one that is only accepted.

@@ -272,15 +272,12 @@ class ListenerSettings(Declared):
         100,
         kind=INT,
         at_least=0,
-        acted_upon=False,
         doc="How long a failed authentication waits for its answer; at most the idle time.",
     )
     connections_max_reauth_ms = setting(
         "connections.max.reauth.ms",
         0,
         kind=LONG,
-        acted_upon=False,
-        relied_upon=True,
         doc="After this long a SASL client must authenticate again (KIP-368). 0: never.",
     )
     early_start_listeners = optional(

@@ -1,10 +1,13 @@
 """Every key that a node reads, declared by concept and put together here."""
 
+from collections.abc import Mapping
+
 from minikafka.settings.groups import GroupSettings
 from minikafka.settings.listeners import ListenerSettings
 from minikafka.settings.log import LogSettings
 from minikafka.settings.quorum import QuorumSettings
 from minikafka.settings.replication import ReplicationSettings
+from minikafka.settings.sasl import SaslSettings
 from minikafka.settings.server import ServerSettings
 from minikafka.settings.transactions import TransactionSettings
 
@@ -12,6 +15,7 @@ from minikafka.settings.transactions import TransactionSettings
 class NodeSettings(
     ServerSettings,
     ListenerSettings,
+    SaslSettings,
     QuorumSettings,
     LogSettings,
     ReplicationSettings,
@@ -22,3 +26,5 @@ class NodeSettings(
 
     #: what was given, key → text, with what `standalone` added; secrets included
     originals: dict[str, str]
+    #: what `KAFKA_OPTS` would tell a Java machine by -D, such as the path of the JAAS file
+    system_properties: Mapping[str, str]

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.sasl import SaslSettings
 from setting_effects import (
     connections,
     coordinators,
@@ -31,6 +32,12 @@ NOT_IN_KAFKA = {
     "minikafka.uvloop.enable": "unit/broker/test_main_process.py",
 }
 """Settings of minikafka's own, and where they are tested."""
+OF_LOGINS = {
+    *SaslSettings.declarations,
+    "connection.failed.authentication.delay.ms",
+    "connections.max.reauth.ms",
+}
+"""They need listeners with SASL, which `simulation/sasl` has."""
 
 
 @pytest.mark.parametrize("name", PROBES)
@@ -56,7 +63,9 @@ def test_tuned_parts_hold_their_values():
 
 def test_none_is_forgotten():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
-    assert acted_upon == settings_of(ALL_PROBES.values()).union(tuning.HELD_AT, NOT_IN_KAFKA)
+    assert acted_upon == settings_of(ALL_PROBES.values()).union(
+        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS
+    )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")
         assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")

@@ -72,6 +72,9 @@ ELSEWHERE = {
     "listener.security.protocol.map",
     "listeners",
     "replica.alter.log.dirs.io.max.bytes.per.second",
+    "sasl.enabled.mechanisms",
+    "sasl.jaas.config",
+    "sasl.mechanism.inter.broker.protocol",
     "transaction.partition.verification.enable",
 }
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.metadata.image import BROKER_RESOURCE
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.security.errors import SecurityConfigError
 from minikafka.settings.alter import Alteration, Operation, alter_broker
 from minikafka.settings.declare import SettingError
 from minikafka.settings.dynamic import settings_in_effect
@@ -60,7 +61,11 @@ def validate_broker_config_change(
         own = services.image.config(BROKER_RESOURCE, str(services.node_id))
         before = settings_in_effect(services.settings, cluster, own).settings
         after = (altered, own) if cluster_wide else (cluster, altered)
-        require_steps(before, services.settings.with_dynamic(*after))
+        settings = services.settings.with_dynamic(*after)
+        require_steps(before, settings)
+        services.security.validate(settings)
+    except SecurityConfigError as error:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
     except SettingError as error:
         raise KafkaError(error_code(error.error_code), str(error)) from error
 

@@ -32,6 +32,8 @@ THROUGH_OTHERS = {
 RECONFIGURED = {
     "network/listeners.py",
     "broker/server.py",
+    "security/node.py",
+    "security/sasl/node.py",
     "replication/storage/alter_log_dirs.py",
     "replication/follower/fetcher_manager.py",
     "replication/leader/follower_fetches.py",
@@ -43,7 +45,6 @@ RECONFIGURED = {
 #: where a change means nothing, or is looked up
 STARTED_WITH = {
     ("api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
-    ("broker/broker.py", "listeners"),  # looked at once, before the start
     ("quorum/batches.py", "producer_id_expiration_ms"),  # the metadata log has no producers
 }
 

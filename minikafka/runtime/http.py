@@ -1,0 +1,74 @@
+"""A rare HTTP request, such as one to an identity provider, made beside the event loop.
+
+Each has a thread of its own that nobody has to wait for: a server that hangs holds up neither the
+node nor its stop. Only the address that is given is asked: no proxy, no redirection.
+"""
+
+import asyncio
+import ssl
+import threading
+import time
+from collections.abc import Mapping
+from concurrent.futures import Future
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
+
+_BODY_MAX_BYTES: Final = 1 << 20
+
+
+class HttpRequest(NamedTuple):
+    """A GET, or with a `body` a POST. Without `tls`, https trusts the system's authorities."""
+
+    url: str
+    headers: Mapping[str, str]
+    body: bytes | None = None
+    tls: ssl.SSLContext | None = None
+    timeout_s: float = 20.0
+
+    def __repr__(self) -> str:
+        return "HttpRequest(...)"  # its headers may hold a secret
+
+
+async def send(request: HttpRequest) -> tuple[int, bytes]:
+    """Status and body of the response. Raises OSError, within the request's timeout."""
+    outcome: Future[tuple[int, bytes]] = Future()
+    outcome.set_running_or_notify_cancel()  # cancelling the caller then leaves it to the thread
+    threading.Thread(target=_run, args=(request, outcome), name="http", daemon=True).start()
+    try:
+        async with asyncio.timeout(request.timeout_s):
+            return await asyncio.wrap_future(outcome)
+    except TimeoutError:
+        raise TimeoutError(f"no answer in {request.timeout_s:g} s") from None
+
+
+def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
+    try:
+        outcome.set_result(_exchange(request))
+    except OSError as error:
+        outcome.set_exception(error)
+    except (HTTPException, ValueError) as error:
+        outcome.set_exception(OSError(f"no HTTP exchange ({type(error).__name__})"))
+
+
+def _exchange(request: HttpRequest) -> tuple[int, bytes]:
+    url, timeout_s = urlsplit(request.url), request.timeout_s
+    deadline = time.monotonic() + timeout_s
+    address = url.netloc.rpartition("@")[2]
+    if url.scheme == "https":
+        tls = request.tls or ssl.create_default_context()
+        connection: HTTPConnection = HTTPSConnection(address, timeout=timeout_s, context=tls)
+    else:
+        connection = HTTPConnection(address, timeout=timeout_s)
+    with closing(connection):
+        target = url._replace(scheme="", netloc="", fragment="").geturl() or "/"
+        method = "GET" if request.body is None else "POST"
+        connection.request(method, target, request.body, request.headers)
+        with connection.getresponse() as response:
+            body = b""
+            while piece := response.read1(_BODY_MAX_BYTES):
+                body += piece
+                if len(body) > _BODY_MAX_BYTES or time.monotonic() > deadline:
+                    raise OSError("an answer that does not end")
+            return response.status, body
