@@ -80,7 +80,7 @@ def _without_addresses(run: Arguments) -> dict[str, Any]:
 
 
 class SessionCheck:
-    """Hooks that speak up when a test and its wider fixtures are on different clusters."""
+    """Speaks up when a test and its wider fixtures are on different clusters."""
 
     def __init__(self, pool: ClusterPool) -> None:
         self._pool = pool
@@ -93,8 +93,7 @@ class SessionCheck:
         if fixturedef.scope != "function" and "kafka_session" in fixturedef.argnames:
             self._users.setdefault(request.node, set()).add(fixturedef.argname)
 
-    @pytest.hookimpl(trylast=True)
-    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+    def require_one_cluster(self, item: pytest.Item) -> None:
         """A marker on a module or class seems to hold for its fixtures too, but cannot."""
         run = self._pool.run.cluster
         for node in item.listchain()[:-1]:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 _PYTEST_VERSION = getattr(pytest, "version_tuple", (6,))
 _POOL = "minikafka-pool"
+_SESSION_CHECK = "minikafka-session-check"
 _RUN: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
 # With the prefix "kafka", a flag of the project's own would keep pytest from starting.
 _OPTIONS = {
@@ -170,6 +171,14 @@ def _all_will_run(config: pytest.Config) -> bool:
     return not is_selecting and sys.platform != "win32"
 
 
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """After the fixtures. A plugin that one of them registers would miss this call."""
+    check: Any = item.config.pluginmanager.get_plugin(_SESSION_CHECK)
+    if check is not None:
+        check.require_one_cluster(item)
+
+
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Name the clients that tests have left connected, each for the first such test."""
     tests: dict[str, str] = {}
@@ -256,7 +265,7 @@ def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> 
     """The run's cluster, for fixtures of a wider scope. What they set up stays."""
     from minikafka.testing.choice import SessionCheck
 
-    pytestconfig.pluginmanager.register(SessionCheck(_minikafka_pool))
+    pytestconfig.pluginmanager.register(SessionCheck(_minikafka_pool), _SESSION_CHECK)
     return _minikafka_pool.share()
 
 

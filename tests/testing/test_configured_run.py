@@ -70,14 +70,14 @@ import pytest
 def service(kafka_session):
     return kafka_session.create_topic("orders")
 
-def test_settings_without_an_early_start(service, kafka, request):
-    assert len(kafka.topics()["orders"]) == 2
-
 @pytest.mark.kafka(config={"num.partitions": 3})
 class TestMarked:
     def test_is_told(self, service): pass
     def test_has_no_service(self, kafka, kafka_topic):
         assert len(kafka.topics()[kafka_topic]) == 3
+
+def test_settings_without_an_early_start(service, kafka):
+    assert len(kafka.topics()["orders"]) == 2
 
 @pytest.mark.kafka(config={"num.partitions": 3})
 @pytest.mark.parametrize("passes", [True, False])
