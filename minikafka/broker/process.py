@@ -13,11 +13,13 @@ import signal
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from importlib.util import find_spec
 
 from minikafka import __version__
 from minikafka.broker.banner import Addresses
 from minikafka.broker.broker import Broker
 from minikafka.broker.server import StartError
+from minikafka.extras import install_hint
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
@@ -99,6 +101,8 @@ async def _serve(
         _announce(broker, settings, announce)
         _tune_garbage_collector()
         codecs = [name.partition(".")[0] for name in CODEC_MODULES]
+        if not all(map(find_spec, codecs)):
+            _LOG.info("to open snappy, lz4 and zstd it needs %s", install_hint("compression"))
         pin_modules(["minikafka", *codecs], without=_NOT_BROKERS)
         await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
         if broker.failed.done():

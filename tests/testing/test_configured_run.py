@@ -117,8 +117,10 @@ from minikafka.testing import ClusterError
 
 def test_it(kafka, kafka_topic):
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "compression.type": "zstd"})
-    producer.produce(kafka_topic, bytes(1000))
+    for topic in (kafka_topic, kafka.create_topic("c", config={"cleanup.policy": "compact"})):
+        producer.produce(topic, bytes(1000), key=b"k")
     producer.flush()
+    assert "for c-0; snappy, lz4 and zstd need the extra" in str(kafka.events())
     with pytest.raises(ClusterError, match=r"^zstd needs the extra minikafka.compression.: pip"):
         kafka.wait_for_records(kafka_topic)
 """

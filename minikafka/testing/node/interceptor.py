@@ -10,6 +10,7 @@ from typing import Any, Final
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.dispatch.handlers import Api
+from minikafka.extras import install_hint
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.network.client_connection import ClientConnection
 from minikafka.network.exchange import Exchange
@@ -17,6 +18,8 @@ from minikafka.network.region_sender import Part, RegionLostError, read_region, 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.schema import fields_of
+from minikafka.records.compression import Codec, compress
+from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.disk import FileRegion
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import CLIENT_LISTENER
@@ -151,10 +154,21 @@ def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
         if (code := getattr(struct, field)) not in _ROUTINE:
             index = getattr(struct, "partition_index", getattr(struct, "index", None))
             place = topic if index is None else f"{topic or 'unknown topic'}-{index}"
-            yield error_code(code).name + (f" for {place}" if place else "")
+            yield error_code(code).name + (f" for {place}" if place else "") + _remedy(code)
     for field in lists:
         for each in getattr(struct, field) or ():
             yield from _errors(call, each, topic)
+
+
+def _remedy(code: int) -> str:
+    """Clients show only the code for a codec that is not installed."""
+    try:
+        if code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE:
+            compress(Codec.SNAPPY, b"")
+            compress(Codec.LZ4, b"")
+    except MissingExtraError:
+        return f"; snappy, lz4 and zstd need {install_hint('compression')}"
+    return ""
 
 
 @cache
