@@ -62,7 +62,7 @@ class Dispatcher:
         if codec is None:
             if not api.min_version <= version <= api.max_version:
                 if key != ApiKey.API_VERSIONS:
-                    raise ProtocolError(f"{api.key.name} version {version} is not served")
+                    raise ProtocolError(_why_not_served(api, version))
                 self._refuse_version(api, exchange, correlation_id)
                 return
             codec = api.codec(version)
@@ -154,6 +154,15 @@ class _OwnRequest(RequestContext):
     def send_response(self, response: Message) -> None:
         """Hand the response over as it is."""
         self._on_response(response)
+
+
+def _why_not_served(api: Api, version: int) -> str:
+    title = api.key.name.title().replace("_", "")
+    dropped = "; Kafka 4 has dropped the older ones" if 0 <= version < api.min_version else ""
+    return (
+        f"{api.key.name} version {version} is not served: "
+        f"{title} has versions {api.min_version} to {api.max_version}{dropped}"
+    )
 
 
 def _is_clients_fault(error: Exception) -> bool:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.testing.active_faults import Fault
+    from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
     from minikafka.testing.clients import connect
     from minikafka.testing.cluster import Cluster
     from minikafka.testing.errors import ClusterError, WaitTimeout
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
     from minikafka.testing.state import Snapshot
 
 __all__ = [
+    "BlockingAdmin",
+    "BlockingConsumer",
+    "BlockingProducer",
     "Cluster",
     "ClusterError",
     "Event",
@@ -39,6 +43,9 @@ __all__ = [
 ]
 
 _MODULES = {
+    "BlockingAdmin": "client_types",
+    "BlockingConsumer": "client_types",
+    "BlockingProducer": "client_types",
     "Cluster": "cluster",
     "ClusterError": "errors",
     "Event": "ipc.shared_files",
@@ -57,4 +64,5 @@ _MODULES = {
 def __getattr__(name: str) -> object:
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)
+    real_import = import_module(f"{__name__}.other_tools").real_import
+    return getattr(real_import(f"{__name__}.{_MODULES[name]}"), name)

@@ -18,7 +18,7 @@ from minikafka.testing.errors import NotReadyError
 from minikafka.testing.ipc.shared_files import count_of
 from minikafka.testing.ipc.specs import CLIENTS, DiskFault, LinkFault, RequestFault
 from minikafka.testing.processes.nodes import Nodes
-from minikafka.testing.timing import DEFAULT_TIMEOUT_S, Duration, expect
+from minikafka.testing.timing import Duration, expect
 
 
 class Outage(NamedTuple):
@@ -63,8 +63,9 @@ class Fault:
         """`wait` and `end` as coroutines."""
         return AsyncFault(self)
 
-    def wait(self, hits: int = 1, *, timeout: Duration = DEFAULT_TIMEOUT_S) -> None:
+    def wait(self, hits: int = 1, *, timeout: Duration | None = None) -> None:
         """Wait until so many requests have been hit. Raises WaitTimeout."""
+        __tracebackhide__ = True
 
         def attempt() -> None:
             if self.hits < hits:
@@ -188,7 +189,7 @@ class ActiveFaults:
         """While all brokers are there to take their replicas, as in a cluster with a past."""
         nodes, names = self._nodes, [CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC]
         if len(nodes.ids) > 1 and not nodes.view().topics.keys() >= set(names):
-            nodes.spread(nodes.call_controller("metadata.create_internal_topics", names))
+            nodes.spread(nodes.call_controller("metadata.create_with_defaults", names))
 
     def _effects(self, kind: type[E]) -> list[E]:
         return [each for fault in self._faults for each in fault.effects if isinstance(each, kind)]

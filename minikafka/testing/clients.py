@@ -4,76 +4,114 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import ExitStack
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, overload
 
 from minikafka.testing.awaitable import in_thread, running_library
+from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.testing.errors import WaitTimeout
+from minikafka.testing.other_tools import real_import
+from minikafka.testing.timing import Duration, timeout_s
+
+if TYPE_CHECKING:
+    from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
+    from minikafka_client import Admin, Consumer, Producer
+    from minikafka_client.serialization.records import DeserializerLike, K, SerializerLike, V
+
+Blocking = TypeVar("Blocking")
+Client = TypeVar("Client")
+
+_READS: Final = ("__aiter__", "records", "batches", "next_batch")
+"""The methods of a consumer that wait for ever unless they are given `timeout_ms`."""
+_RETRY_S: Final = 15
+"""A request without an answer takes as long as the kit's default timeout, and is tried again."""
+__tracebackhide__ = True  # for pytest
 
 
 class ClientProxy:
     """Has the methods and attributes of a client that lives on `loop`, in another thread.
 
     Where an event loop runs, it is used like the client. Elsewhere `await` and `async` are left
-    out: calls block and return their result, and `for` and `with` work.
+    out: calls block and return their result, and `for` and `with` work. `reader` is the proxy of
+    the consumer whose `read_timeout` bounds each step, if the target is an endless iterator.
     """
 
-    def __init__(self, target: Any, loop: asyncio.AbstractEventLoop) -> None:
+    read_timeout: Duration | None = None
+    """How long a consumer's read without `timeout_ms` waits; None is the kit's timeout."""
+
+    def __init__(self, target: Any, loop: ClientLoop, reader: ClientProxy | None = None) -> None:
         self._target = target
         self._loop = loop
+        self._reader = reader
 
     def __repr__(self) -> str:
         return f"<ClientProxy of {self._target!r}>"
 
     def __getattr__(self, name: str) -> Any:
-        found = self._call(getattr, self._target, name)
-        return partial(self._call, found) if callable(found) else found
+        found = self._call(partial(getattr, self._target, name))
+        return partial(self._call_method, name, found) if callable(found) else found
 
     def __aiter__(self) -> Any:
-        return self._call(aiter, self._target)
+        return self._call_method("__aiter__", partial(aiter, self._target))
 
     def __anext__(self) -> Any:
-        return self._call(anext, self._target)
+        return self._call(partial(anext, self._target), self._reader)
 
     def __aenter__(self) -> Any:
         return self._call(self._target.__aenter__)
 
     def __aexit__(self, *error: object) -> Any:
-        return self._call(self._target.__aexit__, *error)
+        return self._call(partial(self._target.__aexit__, *error))
 
     def __next__(self) -> Any:
         try:
-            return _result(_submit(self._loop, partial(anext, self._target)))
+            return self._wait(partial(_read, partial(anext, self._target), self._reader))
         except StopAsyncIteration:
             raise StopIteration from None
 
     def __enter__(self) -> Any:
-        return self._wrap(_result(_submit(self._loop, self._target.__aenter__)))
+        return self._wrap(self._wait(self._target.__aenter__))
 
     def __exit__(self, *error: object) -> Any:
-        return _result(_submit(self._loop, partial(self._target.__aexit__, *error)))
+        return self._wait(partial(self._target.__aexit__, *error))
 
     __iter__ = __aiter__
 
-    def _call(self, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
+    def _call_method(
+        self, name: str, method: Callable[..., Any], /, *arguments: Any, **options: Any
+    ) -> Any:
+        reader = self._reader
+        if name in _READS and hasattr(self._target, "next_batch"):
+            reader = self if all(each is None for each in (*arguments, *options.values())) else None
+        return self._call(partial(method, *arguments, **options), reader)
+
+    def _call(self, function: Callable[[], Any], reader: ClientProxy | None = None) -> Any:
         async def call() -> Any:
-            return function(*arguments, **options)
+            return function()
 
         async def finish() -> Any:
-            return self._wrap(await result)
+            return self._wrap(await _read(lambda: result, reader))
 
-        result = _result(_submit(self._loop, call))
+        if self._loop.is_current:  # a hook of the client, which would wait for itself
+            return function()
+        result = self._wait(call)
         if not inspect.isawaitable(result):
-            return self._wrap(result)
-        future = _submit(self._loop, finish)
-        return _Pending(future) if running_library() else _result(future)
+            return self._wrap(result, reader)
+        return _Pending(self._loop.submit(finish)) if running_library() else self._wait(finish)
 
-    def _wrap(self, value: Any) -> Any:
+    def _wait(self, begin: Callable[[], Awaitable[Any]]) -> Any:
+        future = self._loop.submit(begin)
+        try:
+            return result_of(future)
+        finally:
+            future.cancel()  # if Ctrl-C or a test's timeout has ended the wait
+
+    def _wrap(self, value: Any, reader: ClientProxy | None = None) -> Any:
         needs_loop = isinstance(value, AsyncIterator) or hasattr(value, "__aenter__")
-        return ClientProxy(value, self._loop) if needs_loop else value
+        return ClientProxy(value, self._loop, reader) if needs_loop else value
 
 
 class _Pending:
@@ -86,42 +124,123 @@ class _Pending:
         if running_library() == "asyncio":
             return (yield from asyncio.wrap_future(self._future))
         try:
-            return (yield from in_thread(self._future.result).__await__())
+            return (yield from in_thread(partial(result_of, self._future)).__await__())
         finally:
             self._future.cancel()
 
 
-def _submit(loop: asyncio.AbstractEventLoop, begin: Callable[[], Awaitable[Any]]) -> Future[Any]:
-    async def run() -> Any:
+async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None) -> Any:
+    """The result; with a `reader`, WaitTimeout if it does not come in time."""
+    if reader is None:
         return await begin()
-
-    return asyncio.run_coroutine_threadsafe(run(), loop)
-
-
-def _result(future: Future[Any]) -> Any:
+    limit_s = timeout_s(reader.read_timeout)
     try:
-        return future.result()
-    finally:
-        future.cancel()  # if Ctrl-C or a test's timeout has ended the wait
+        async with asyncio.timeout(limit_s) as deadline:
+            return await begin()
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+    raise WaitTimeout(
+        f"after {limit_s:g} s: {_standstill(reader._target)} "
+        "(to wait longer, set its `read_timeout` or --minikafka-timeout)"
+    )
 
 
-@contextmanager
-def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> Iterator[Any]:
-    """Open an SDK client in a thread: `with connect(Producer, kafka.bootstrap) as producer`."""
+def _standstill(consumer: Any) -> str:
+    """What a consumer that has returned no record was waiting for."""
+    settings = consumer._settings
+    sought = [*settings.topics, *([settings.pattern.pattern] if settings.pattern else [])]
+    states = [
+        f"{place.topic}-{place.partition} "
+        + {None: "was not fetched", 0: "is read to its end"}.get(lag, f"has {lag} more (paused?)")
+        for place in sorted(consumer.assignment)
+        for lag in [consumer.lag(place)]
+    ]
+    return (
+        f"{consumer._config.client_id} has got no record"
+        + (f" from {', '.join(sought)}" if sought else "")
+        + (f" in the group {settings.group_id}" if settings.group_id else "")
+        + f"; {', '.join(states) or 'it has no partitions'}"
+    )
 
-    async def create() -> Any:
-        return client(*arguments, **options)
 
-    def run() -> None:
-        with asyncio.Runner(loop_factory=lambda: loop):
-            loop.run_forever()
+class Connection(Generic[Blocking, Client]):
+    """What `connect` returns. Both `with` and `async with` give the same proxy, and differ in its
+    type: the client's methods without `await`, or the client's own."""
 
-    loop = asyncio.SelectorEventLoop()
-    thread = threading.Thread(target=run, name="minikafka-client", daemon=True)
-    thread.start()
-    try:
-        with ClientProxy(_result(_submit(loop, create)), loop) as proxy:
-            yield proxy
-    finally:
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join()
+    def __init__(self, create: Callable[[], Client]) -> None:
+        self._create = create
+        self._opened = ExitStack()
+
+    def __enter__(self) -> Blocking:
+        with ExitStack() as opened:
+            proxy: Any = self._open(opened)
+            entered: Blocking = opened.enter_context(proxy)
+            self._opened = opened.pop_all()
+        return entered
+
+    def __exit__(self, *error: Any) -> None:
+        self._opened.__exit__(*error)
+
+    async def __aenter__(self) -> Client:
+        with ExitStack() as opened:
+            self._proxy = self._open(opened)
+            entered: Client = await self._proxy.__aenter__()
+            self._opened = opened.pop_all()
+        return entered
+
+    async def __aexit__(self, *error: object) -> None:
+        with self._opened:
+            await self._proxy.__aexit__(*error)
+
+    def _open(self, until: ExitStack) -> ClientProxy:
+        async def create() -> Client:
+            return self._create()
+
+        loop = ClientLoop()
+        until.callback(loop.close)
+        return ClientProxy(result_of(loop.submit(create)), loop)
+
+
+@overload
+def connect(
+    client: type[Producer[Any, Any]],
+    /,
+    *arguments: Any,
+    key_serializer: SerializerLike[K] | None = None,
+    value_serializer: SerializerLike[V] | None = None,
+    **options: Any,
+) -> Connection[BlockingProducer[K, V], Producer[K, V]]: ...
+@overload
+def connect(
+    client: type[Consumer[Any, Any]],
+    /,
+    *arguments: Any,
+    key_deserializer: DeserializerLike[K] | None = None,
+    value_deserializer: DeserializerLike[V] | None = None,
+    **options: Any,
+) -> Connection[BlockingConsumer[K, V], Consumer[K, V]]: ...
+@overload
+def connect(
+    client: type[Admin], /, *arguments: Any, **options: Any
+) -> Connection[BlockingAdmin, Admin]: ...
+@overload
+def connect(
+    client: Callable[..., Any], /, *arguments: Any, **options: Any
+) -> Connection[Any, Any]: ...
+def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> Connection[Any, Any]:
+    """Open an SDK client in a thread: `with connect(Producer, kafka.bootstrap) as producer`.
+
+    A consumer's read without `timeout_ms` raises WaitTimeout after the kit's timeout.
+    """
+    return Connection(partial(client, *arguments, **options))
+
+
+def connect_fixture(
+    kind: str, bootstrap: str, topics: Sequence[str], options: Mapping[str, str]
+) -> Connection[Any, Any]:
+    """The SDK's class `kind`, whose calls raise its own errors soon after the kit's timeout."""
+    client = getattr(real_import(f"minikafka_client.{kind.lower()}"), kind)
+    limit = "delivery_timeout_ms" if kind == "Producer" else "api_timeout_ms"
+    own = {"client_id": f"kafka_{kind.lower()}", limit: 1000 * (timeout_s(None) + _RETRY_S)}
+    return Connection(partial(client, bootstrap, *topics, **own, **options))

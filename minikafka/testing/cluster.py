@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import os
-import shutil
-import tempfile
 from base64 import urlsafe_b64encode
 from collections.abc import Collection, Iterable, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Self
 
 from minikafka.metadata.topic_names import (
@@ -16,11 +14,13 @@ from minikafka.metadata.topic_names import (
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.testing.active_faults import ActiveFaults
 from minikafka.testing.awaitable import awaitable, in_thread
+from minikafka.testing.defaults import DEFAULTS
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.faults import AsyncFaults, Faults
 from minikafka.testing.inspection import Group, Inspector, Record
 from minikafka.testing.ipc.shared_files import Event, EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
+from minikafka.testing.other_tools import real_os
 from minikafka.testing.processes.launcher import Launcher
 from minikafka.testing.processes.layout import HOST, node_config, reserve_ports
 from minikafka.testing.processes.nodes import Nodes
@@ -33,9 +33,10 @@ from minikafka.testing.processes.options import (
     topic_arguments,
     versions_by_key,
 )
+from minikafka.testing.running import hold, leave_events
 from minikafka.testing.state import Snapshot, StateKeeper
 from minikafka.testing.time_machine import TimeMachine
-from minikafka.testing.timing import DEFAULT_TIMEOUT_S, Duration, expect, retry, seconds
+from minikafka.testing.timing import Duration, expect, keep_checking, retry, seconds
 
 
 class Cluster:
@@ -89,7 +90,9 @@ class Cluster:
         self.aio = AsyncCluster(self)
 
     def start(self) -> Self:
-        """Start the nodes, and return when all of them serve."""
+        """Start the nodes, and return when all of them serve. They run until `close`, or until
+        this process ends.
+        """
         if self._resources is not None:
             raise ClusterError("the cluster is running already")
         with ExitStack() as resources:
@@ -106,7 +109,8 @@ class Cluster:
             for name, keywords in self.options.topics.items():
                 self.create_topic(name, **keywords)
             self._initial = self._state.snapshot() if self.options.topics else self._state.empty
-            nodes.events.clear()
+            nodes.events.begin()
+            hold(self, self.bootstrap, nodes.events, resources)
             self._resources = resources.pop_all()
         return self
 
@@ -118,14 +122,16 @@ class Cluster:
 
     __enter__ = start
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
+        if self._resources is not None:
+            leave_events(self.event_log, error)
         self.close()
 
     async def __aenter__(self) -> Self:
         return await in_thread(self.start)
 
     async def __aexit__(self, *error: object) -> None:
-        self.close()  # takes milliseconds, and a cancelled task must not skip it
+        self.__exit__(*error)  # takes milliseconds, and a cancelled task must not skip it
 
     # -- topics, groups, roles --------------------------------------------------------------------
 
@@ -184,10 +190,10 @@ class Cluster:
         """What has happened since the last reset, oldest first."""
         return self._nodes.events.read()
 
-    # -- waiting: all raise WaitTimeout, an AssertionError ----------------------------------------
+    # -- waiting: all raise WaitTimeout, an AssertionError, by default after 30 s -----------------
 
     def wait_for_records(
-        self, topic: str, count: int = 1, *, timeout: Duration = DEFAULT_TIMEOUT_S
+        self, topic: str, count: int = 1, *, timeout: Duration | None = None
     ) -> list[Record]:
         """Wait until the topic exists and has at least `count` records; returns all of them."""
         __tracebackhide__ = True
@@ -203,14 +209,14 @@ class Cluster:
         return expect(attempt, timeout)
 
     def wait_for_group(
-        self, group: str, members: int = 1, *, timeout: Duration = DEFAULT_TIMEOUT_S
+        self, group: str, members: int = 1, *, timeout: Duration | None = None
     ) -> Group:
         """Wait until the group is stable with so many members, and none can miss a new record."""
         __tracebackhide__ = True
         return expect(lambda: self._inspector.require_stable(group, members), timeout)
 
     def wait_until_consumed(
-        self, group: str, topic: str | None = None, *, timeout: Duration = DEFAULT_TIMEOUT_S
+        self, group: str, topic: str | None = None, *, timeout: Duration | None = None
     ) -> None:
         """Wait until the group has committed every record of `topic`, or of all its topics."""
         __tracebackhide__ = True
@@ -222,14 +228,35 @@ class Cluster:
         values: Iterable[bytes | str | None],
         *,
         ordered: bool = True,
-        timeout: Duration = DEFAULT_TIMEOUT_S,
+        timeout: Duration | None = None,
     ) -> None:
-        """Wait for so many records, then assert that the topic has exactly these values."""
+        """Wait for so many records, then assert that the topic has exactly these values.
+
+        With no values it does not wait, and the topic need not exist.
+        """
         __tracebackhide__ = True
         wanted = [value.encode() if isinstance(value, str) else value for value in values]
-        found = [each.value for each in self.wait_for_records(topic, len(wanted), timeout=timeout)]
+        if wanted:
+            records = self.wait_for_records(topic, len(wanted), timeout=timeout)
+        else:
+            records = expect(lambda: self._inspector.records_if_any(topic, committed=True), timeout)
+        found = [each.value for each in records]
         if found != wanted and (ordered or sorted(found, key=repr) != sorted(wanted, key=repr)):
             raise AssertionError(f"{topic} has {found}, expected {wanted}")
+
+    def assert_no_records(
+        self, topic: str, *, during: Duration = "1s", committed: bool = True
+    ) -> None:
+        """Watch a topic, which need not exist, for so long; fail as soon as it has a record."""
+        __tracebackhide__ = True
+
+        def check() -> None:
+            __tracebackhide__ = True
+            if records := retry(lambda: self._inspector.records_if_any(topic, committed=committed)):
+                values = [each.value for each in records]
+                raise AssertionError(f"{topic} has {values}, expected no record")
+
+        keep_checking(check, seconds(during))
 
     # -- time and state ---------------------------------------------------------------------------
 
@@ -252,24 +279,25 @@ class Cluster:
             raise ClusterError("a snapshot needs all nodes: end the faults first")
         return self._state.snapshot()
 
-    def restore(self, snapshot: Snapshot, *, keep: str | Collection[str] = ()) -> list[str]:
+    def restore(
+        self, snapshot: Snapshot, *, keep: str | Collection[str] = (), spare_producers: bool = False
+    ) -> list[str]:
         """End all faults and go back to a snapshot; returns the client ids that were disconnected.
 
         Clients whose ids are in `keep` stay connected and in their groups, and topics that they
-        are reading are emptied instead of deleted.
+        are reading are emptied instead of deleted. With `spare_producers`, idle producers are
+        among the ids but keep their connections, so that they do not ask for their topics again.
         """
         if os.path.dirname(snapshot.directory) != self._nodes.directory:
             raise ValueError("this is a snapshot of another cluster")
         self._active_faults.end_all()
-        closed = self._state.restore(snapshot, _as_collection(keep))
-        self._nodes.events.clear()
-        if closed:
-            self._nodes.events.add("state", f"the reset disconnected {', '.join(closed)}")
-        return closed
+        return self._state.restore(snapshot, _as_collection(keep), spare_producers=spare_producers)
 
-    def reset(self, *, keep: str | Collection[str] = ()) -> list[str]:
+    def reset(
+        self, *, keep: str | Collection[str] = (), spare_producers: bool = False
+    ) -> list[str]:
         """Go back to the start, with no topics but `topics`, as `restore` does to a snapshot."""
-        return self.restore(self._initial, keep=keep)
+        return self.restore(self._initial, keep=keep, spare_producers=spare_producers)
 
 
 class AsyncCluster:
@@ -298,6 +326,7 @@ class AsyncCluster:
     wait_for_group = awaitable(Cluster.wait_for_group)
     wait_until_consumed = awaitable(Cluster.wait_until_consumed)
     assert_values = awaitable(Cluster.assert_values)
+    assert_no_records = awaitable(Cluster.assert_no_records)
     advance = awaitable(Cluster.advance)
     snapshot = awaitable(Cluster.snapshot)
     restore = awaitable(Cluster.restore)
@@ -312,11 +341,12 @@ def _launch(
         launcher = Launcher()
         resources.callback(launcher.close)
     ports = reserve_ports(options.configs, options.port, resources)
-    directory = tempfile.mkdtemp(prefix="cluster-", dir=launcher.call("directory"))
-    resources.callback(shutil.rmtree, directory)
+    cluster_id = urlsafe_b64encode(random_uuid(random_source()).bytes).decode().rstrip("=")
+    directory = f"{launcher.call('directory')}/cluster-{cluster_id}"
+    real_os.mkdir(directory)
+    resources.callback(_remove, launcher, directory)
     events = EventLog(directory)
     resources.callback(events.close)
-    cluster_id = urlsafe_b64encode(random_uuid(random_source()).bytes).decode().rstrip("=")
     specs = {
         node: NodeSpec(
             node_id=node,
@@ -332,10 +362,17 @@ def _launch(
     }
     nodes = Nodes(launcher, specs, events)
     resources.callback(nodes.close)
+    if DEFAULTS.whole_log:
+        nodes.impose("log.show_all")
     for node in nodes.ids:
         nodes.start(node)
     nodes.settle()
     return nodes, {node: f"{options.advertised_host}:{own.client}" for node, own in ports.items()}
+
+
+def _remove(launcher: Launcher, directory: str) -> None:
+    with suppress(ClusterError):  # the files of a fork server that is gone are removed by the next
+        launcher.call("remove", directory)
 
 
 def _as_collection(names: str | Collection[str]) -> Collection[str]:

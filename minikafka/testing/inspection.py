@@ -58,7 +58,7 @@ class Inspector:
         nodes = self._nodes
         topic = TRANSACTION_STATE_TOPIC if group is None else CONSUMER_OFFSETS_TOPIC
         if topic not in nodes.view().topics:
-            nodes.spread(nodes.call_controller("metadata.create_internal_topics", [topic]))
+            nodes.spread(nodes.call_controller("metadata.create_with_defaults", [topic]))
         count = len(nodes.view().partitions(topic))
         key = transactional_id if group is None else group
         return topic, nodes.call(nodes.running[0], "agent.partition_for", key, count)
@@ -79,6 +79,11 @@ class Inspector:
                 view.leader(topic, index), "logs.read", topic, index, committed
             )
         ]
+
+    def records_if_any(self, topic: str, *, committed: bool) -> list[Record]:
+        """The records of all partitions; none if there is no such topic."""
+        exists = topic in self._nodes.view().topics
+        return self.records(topic, None, committed=committed) if exists else []
 
     def group(self, group: str) -> Group:
         """The group as its coordinator has it."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import sys
 from argparse import Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
     from minikafka.testing.cluster import Cluster
     from minikafka.testing.pool import ClusterPool
 
@@ -42,6 +43,7 @@ _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
 _TEST_WITH_FIXTURE = (
     rb"def (?:%b)\((?:[^()]*,)?\s*(kafka(?:_cluster|_topic|_producer|_consumer|_admin)?)\s*[,:)]"
 )
+_BEGAN_S: Any = object()
 _FILES_READ: Any = object()
 _FILES_READ_MAX = 16
 """A run without brokers pays for reading them, and a larger suite needs no head start."""
@@ -68,6 +70,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         group.addoption(flag, action="append", metavar=form.split()[0], help=text)
         kind: Any = number if form == "N" else {} if form == "HOST" else {"type": "linelist"}
         parser.addini(f"minikafka_{name}", f"{form}: {text}", **kind)
+    waits, log = "how long the kit's waits and reads last (30s)", "the brokers' whole log as events"
+    group.addoption("--minikafka-timeout", action="append", metavar="DURATION", help=waits)
+    parser.addini("minikafka_timeout", f'DURATION, such as "2m": {waits}')
+    group.addoption("--minikafka-log", action="store_true", help=log)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -97,6 +103,11 @@ def _configure_run(config: pytest.Config, flags: Namespace) -> None:
     if _RUN in _stash(config) or flags.help or flags.version:
         return
     try:
+        timeouts = _lines(config, flags, "timeout")
+        if (whole_log := getattr(flags, "minikafka_log", False)) or timeouts:
+            from minikafka.testing.timing import set_defaults
+
+            config.add_cleanup(set_defaults("".join(timeouts[-1:]), whole_log=whole_log))
         given = {name: lines for name in _OPTIONS if (lines := _lines(config, flags, name))}
         if not given:
             return
@@ -179,6 +190,26 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         check.require_one_cluster(item)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    """Note when the test begins; without the module, no cluster has begun earlier."""
+    if timing := sys.modules.get("minikafka.testing.timing"):
+        _stash(item)[_BEGAN_S] = timing.monotonic_s()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, Any, None]:
+    """Show the events with a failure."""
+    report = (yield).get_result()
+    if report.failed and "minikafka.testing.running" in sys.modules:
+        from minikafka.testing.failure_report import sections
+
+        pool: Any = item.config.pluginmanager.get_plugin(_POOL)
+        own, left_open = (pool.cluster_of(item), pool.left_open_by) if pool else (None, {})
+        error, began_s = call.excinfo and call.excinfo.value, _stash(item).get(_BEGAN_S, 0.0)
+        report.sections += sections(error, own, began_s, left_open)
+
+
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Name the clients that tests have left connected, each for the first such test."""
     tests: dict[str, str] = {}
@@ -192,13 +223,16 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 def _pool(config: pytest.Config) -> ClusterPool:
     pool: Any = config.pluginmanager.get_plugin(_POOL)
     if pool is None:
-        # The launcher first: then both processes do their imports at the same time.
-        from minikafka.testing.processes.launcher import Launcher
+        from minikafka.testing.other_tools import real_files
 
-        launcher = Launcher()
-        config.add_cleanup(launcher.close)
-        from minikafka.testing.pool import ClusterPool
-        from minikafka.testing.run_options import RunOptions
+        with real_files():
+            # The launcher first: then both processes do their imports at the same time.
+            from minikafka.testing.processes.launcher import Launcher
+
+            launcher = Launcher()
+            config.add_cleanup(launcher.close)
+            from minikafka.testing.pool import ClusterPool
+            from minikafka.testing.run_options import RunOptions
 
         pool = ClusterPool(launcher, _stash(config).get(_RUN, RunOptions({}, {})))
         config.add_cleanup(pool.close)
@@ -276,14 +310,14 @@ def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
 
 
 @pytest.fixture
-def kafka_producer(_minikafka: Cluster) -> Iterator[Any]:
+def kafka_producer(_minikafka: Cluster) -> Iterator[BlockingProducer]:
     """The SDK's Producer; in a plain test, leave out `await`."""
     with _connect("Producer", _minikafka) as producer:
         yield producer
 
 
 @pytest.fixture
-def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[Any]:
+def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingConsumer]:
     """The SDK's Consumer of `kafka_topic`, from its beginning, in the group "test-group"."""
     options = {"group": "test-group", "start": "earliest"}
     with _connect("Consumer", _minikafka, kafka_topic, **options) as consumer:
@@ -291,7 +325,7 @@ def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[Any]:
 
 
 @pytest.fixture
-def kafka_admin(_minikafka: Cluster) -> Iterator[Any]:
+def kafka_admin(_minikafka: Cluster) -> Iterator[BlockingAdmin]:
     """The SDK's Admin; in a plain test, leave out `await`."""
     with _connect("Admin", _minikafka) as admin:
         yield admin
@@ -300,11 +334,8 @@ def kafka_admin(_minikafka: Cluster) -> Iterator[Any]:
 def _connect(
     kind: str, cluster: Cluster, *topics: str, **options: str
 ) -> AbstractContextManager[Any]:
-    import minikafka_client
-    from minikafka.testing.clients import connect
+    from minikafka.testing.other_tools import real_import
 
-    client = getattr(minikafka_client, kind)
-    opened: AbstractContextManager[Any] = connect(
-        client, cluster.bootstrap, *topics, client_id=f"kafka_{kind.lower()}", **options
-    )
+    connect_fixture = real_import("minikafka.testing.clients").connect_fixture
+    opened: AbstractContextManager[Any] = connect_fixture(kind, cluster.bootstrap, topics, options)
     return opened

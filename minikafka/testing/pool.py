@@ -12,7 +12,6 @@ import pytest
 
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
-from minikafka.testing.ipc.shared_files import format_events
 from minikafka.testing.processes.launcher import Launcher
 from minikafka.testing.run_options import RunOptions
 from minikafka.testing.state import Snapshot
@@ -29,6 +28,7 @@ class ClusterPool:
         self._clusters: list[Cluster] = []
         self.leased: Cluster | None = None
         self._left_open: list[str] = []
+        self.left_open_by: dict[str, str] = {}
         self.topic_numbers = count(1)
         # The cluster of `kafka_session`, with the state and the clients that wider fixtures left.
         self.shared: Cluster | None = None
@@ -53,9 +53,11 @@ class ClusterPool:
         environment.undo()
         try:
             if baseline is None:
-                self._left_open = cluster.reset()
+                self._left_open = cluster.reset(spare_producers=True)
             else:
-                self._left_open = cluster.restore(baseline[0], keep=baseline[1])
+                self._left_open = cluster.restore(
+                    baseline[0], keep=baseline[1], spare_producers=True
+                )
         except BaseException:
             self._discard(cluster)
             raise
@@ -66,6 +68,12 @@ class ClusterPool:
         for name, value in self.run.variables(cluster.bootstrap).items():
             environment.setenv(name, value)
         return environment
+
+    def cluster_of(self, item: pytest.Item) -> Cluster | None:
+        """The cluster that the running test was given, by a fixture or by the environment."""
+        names = getattr(item, "fixturenames", ())
+        is_on_shared = self.run.needs_no_fixture or "kafka_session" in names
+        return self.leased or (self.shared if is_on_shared else None)
 
     def forget_baseline(self) -> None:
         """The next test on the shared cluster begins with the state that it finds."""
@@ -111,15 +119,11 @@ class ClusterPool:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Show the events with a failure."""
+        """Note the clients that the test has left open."""
         report = (yield).get_result()
         if self._left_open:  # on the report, which xdist carries to the terminal
+            self.left_open_by = dict.fromkeys(self._left_open, item.nodeid) | self.left_open_by
             report.kafka_clients_left_open, self._left_open = self._left_open, []
-        names = getattr(item, "fixturenames", ())
-        is_on_shared = self.run.needs_no_fixture or "kafka_session" in names
-        cluster = self.leased or (self.shared if is_on_shared else None)
-        if report.failed and cluster is not None and (events := cluster.events()):
-            report.sections.append(("Kafka cluster events", format_events(events)))
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:

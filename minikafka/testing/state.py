@@ -7,7 +7,6 @@ snapshot's files. Requests of clients wait meanwhile.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Mapping
 from itertools import count
 from typing import Any, NamedTuple
@@ -15,10 +14,12 @@ from typing import Any, NamedTuple
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.testing.ipc.shared_files import count_of
 from minikafka.testing.ipc.specs import LogState, Rewind, TopicPartition
+from minikafka.testing.other_tools import real_os
 from minikafka.testing.processes.nodes import ClusterView, Nodes
 from minikafka.testing.time_machine import TimeMachine
 
 _EMPTY_LOG = LogState(0, 0, 0, -1)
+_LEFT_OVER_MAX = 100
 
 TopicLayout = tuple[bytes, tuple[tuple[int, ...], ...]]
 """A topic's id, and the replicas of each partition."""
@@ -46,6 +47,7 @@ class StateKeeper:
         self._time_machine = time_machine
         self._numbers = count()
         self._rewinds: list[Rewind] = []
+        self._left_over: list[str] = []
         self._first_leader_epoch = 0
         settings = nodes.call(nodes.ids[0], "metadata.settings")
         self.empty = Snapshot(f"{nodes.directory}/empty", {}, {}, {}, settings, 0)
@@ -58,7 +60,7 @@ class StateKeeper:
             nodes.call_all("network.hold_clients", True)
             view = nodes.settle()
             nodes.call_all("transactions.require_ended")
-            os.mkdir(directory)
+            real_os.mkdir(directory)
             logs = self._gather("logs.save", directory)
             return Snapshot(
                 directory,
@@ -71,17 +73,22 @@ class StateKeeper:
         finally:
             nodes.call_all("network.hold_clients", False)
 
-    def restore(self, snapshot: Snapshot, keep: Collection[str]) -> list[str]:
-        """Go back to `snapshot`; returns the ids of the clients that were disconnected."""
+    def restore(
+        self, snapshot: Snapshot, keep: Collection[str], *, spare_producers: bool
+    ) -> list[str]:
+        """Go back to `snapshot`; returns the ids of the other clients than those to `keep`. They
+        are disconnected, unless they are producers to spare (see `node.left_over`).
+        """
         nodes, keep = self._nodes, tuple(keep)
         try:
             nodes.call_all("network.hold_clients", True)
             view = nodes.settle(INTERNAL_TOPICS)
             positions = [p for each in nodes.call_all("positions.current").values() for p in each]
-            closed = set().union(*nodes.call_all("network.close_clients", keep).values())
+            closed = self._close_clients(keep, spare_producers)
             self._time_machine.set_offset(snapshot.clock_offset_ms)
             # A producer that lives on cannot recover from the loss of its transactional id.
-            nodes.call_all("transactions.abort_all", not (closed or keep))
+            lives_on = closed or keep or any(nodes.call_all("network.has_spared").values())
+            nodes.call_all("transactions.abort_all", not lives_on)
             logs = {key: LogState(*state) for key, state in self._gather("logs.states").items()}
             followed = {topic for client, (topic, _), _ in positions if client in keep}
             replaced = self._restore_topics(snapshot, view, logs, followed)
@@ -96,9 +103,21 @@ class StateKeeper:
                     counter = f"{nodes.directory}/rewind-{next(self._numbers)}"
                     self._rewinds.append(Rewind(counter, client, partition, offset, end, new_end))
             nodes.call_all("positions.rewind", self._rewinds, replaced)
+            nodes.events.clear()  # before any client can be heard again
+            if closed:
+                but = ", except where one only produces" if spare_producers else ""
+                nodes.events.add("state", f"the reset disconnected {', '.join(closed)}{but}")
         finally:
             nodes.call_all("network.hold_clients", False)
-        return sorted(closed)
+        return closed
+
+    def _close_clients(self, keep: Collection[str], spare_producers: bool) -> list[str]:
+        by_node = self._nodes.call_all("network.close_clients", keep, spare_producers)
+        closed = sorted(set().union(*by_node.values()))
+        earlier = [client for client in self._left_over if client not in closed]
+        self._left_over = [*earlier, *closed][-_LEFT_OVER_MAX:]
+        self._nodes.impose("left_over.set_ids", self._left_over)
+        return closed
 
     def _restore_topics(
         self,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection
 from functools import partial
 from itertools import pairwise
 from typing import Final
 
 from minikafka.testing.errors import NotReadyError
+from minikafka.testing.other_tools import real_os
 from minikafka.testing.processes.nodes import Nodes
 from minikafka.testing.timing import retry
 
@@ -60,8 +60,8 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
     """Records are dated by the modification times of their files, which lag behind the clock: by a
     tick of the kernel, more on a busy virtual machine, and a second on some file systems.
     """
-    os.utime(directory)
-    if os.stat(directory).st_mtime_ns // 1_000_000 <= time_ms:
+    real_os.utime(directory)
+    if real_os.stat(directory).st_mtime_ns // 1_000_000 <= time_ms:
         raise NotReadyError(f"the clock of the file system of {directory} is behind")
 
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import math
 import re
+import select
 import time
 from collections.abc import Callable
 from datetime import timedelta
+from functools import partial
 from typing import Final, TypeVar
 
 from minikafka.testing.awaitable import is_abandoned, running_library
+from minikafka.testing.defaults import DEFAULTS
 from minikafka.testing.errors import NotReadyError, WaitTimeout
 
 Duration = str | float | timedelta
@@ -18,6 +21,8 @@ Duration = str | float | timedelta
 T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 30.0
+_CLOCK_GETTIME: Final = getattr(time, "clock_gettime", lambda clock: time.monotonic())  # Windows
+_MONOTONIC: Final = getattr(time, "CLOCK_MONOTONIC", 0)
 _UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART: Final = r"(\d+(?:\.\d+)?) ?(ms|[smhdw]) ?"
 _LONGEST_S: Final = 1000 * 365 * 86_400
@@ -39,19 +44,46 @@ def seconds(duration: Duration) -> float:
     return value
 
 
+def timeout_s(given: Duration | None) -> float:
+    """The timeout of a wait: as given, or else that of the run. Raises ValueError."""
+    if given is not None:
+        return seconds(given)
+    return _parse_timeout(DEFAULTS.timeout) if DEFAULTS.timeout else DEFAULT_TIMEOUT_S
+
+
+def set_defaults(timeout: str, *, whole_log: bool) -> Callable[[], None]:
+    """Put what pytest was told over the environment; returns what undoes it. Raises ValueError."""
+    undo = partial(vars(DEFAULTS).update, dict(vars(DEFAULTS)))
+    if timeout:
+        _parse_timeout(timeout)
+        DEFAULTS.timeout = timeout
+    DEFAULTS.whole_log |= whole_log
+    return undo
+
+
+def _parse_timeout(text: str) -> float:
+    return seconds(float(text) if re.fullmatch(r"\d+(\.\d+)?", text) else text)
+
+
+def patience_s() -> float:
+    """How long the kit waits for its own nodes; a run's short timeout is not meant for that."""
+    return max(DEFAULT_TIMEOUT_S, timeout_s(None))
+
+
 def monotonic_s() -> float:
-    """A clock that all processes share, and that freezegun and time-machine leave running."""
-    return time.clock_gettime(time.CLOCK_MONOTONIC)
+    """A clock that all processes share, and that goes on when a test freezes or mocks `time`."""
+    return _CLOCK_GETTIME(_MONOTONIC)
 
 
 def block(duration_s: float) -> None:
-    """Block the calling thread."""
-    time.sleep(duration_s)
+    """Block the calling thread, or greenlet. Not by `time.sleep`, which tests like to mock."""
+    select.select((), (), (), duration_s)
 
 
-def retry(attempt: Callable[[], T], timeout_s: float = DEFAULT_TIMEOUT_S) -> T:
-    """Call `attempt` until it stops raising NotReadyError, which passes after the timeout."""
-    deadline_s, pause_s = monotonic_s() + timeout_s, _FIRST_PAUSE_S
+def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
+    """Call `attempt` until it stops raising NotReadyError, which passes after the limit."""
+    deadline_s = monotonic_s() + (patience_s() if limit_s is None else limit_s)
+    pause_s = _FIRST_PAUSE_S
     while True:
         try:
             return attempt()
@@ -62,12 +94,23 @@ def retry(attempt: Callable[[], T], timeout_s: float = DEFAULT_TIMEOUT_S) -> T:
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
 
 
-def expect(attempt: Callable[[], T], timeout: Duration) -> T:
+def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
     """As `retry`, for what a test waits for: raises WaitTimeout with what is still missing."""
     __tracebackhide__ = True
+    limit_s = timeout_s(timeout)
     try:
-        return retry(attempt, seconds(timeout))
+        return retry(attempt, limit_s)
     except NotReadyError as error:
         hint = " (this call blocks the event loop: await its form in `.aio` instead)"
-        text = f"after {seconds(timeout):g} s: {error}{hint if running_library() else ''}"
+        text = f"after {limit_s:g} s: {error}{hint if running_library() else ''}"
         raise WaitTimeout(text) from None
+
+
+def keep_checking(check: Callable[[], None], duration_s: float) -> None:
+    """Call `check`, which raises if it fails, again and again, and once after the duration."""
+    __tracebackhide__ = True
+    deadline_s = monotonic_s() + duration_s
+    while monotonic_s() < deadline_s and not is_abandoned():
+        check()
+        block(_LONGEST_PAUSE_S)
+    check()

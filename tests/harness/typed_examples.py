@@ -27,6 +27,34 @@ async def inferred(bootstrap: str) -> None:
         assert_type(record.key, bytes | None)
         assert_type(record.value, int | None)
 """
+KIT = """
+from typing import assert_type
+
+from minikafka.testing import BlockingConsumer, BlockingProducer, connect
+from minikafka_client import Admin, Consumer, Producer, RecordMetadata
+from minikafka_client.serializers import deserialize_int, serialize_str
+
+
+def plain(bootstrap: str, kafka_producer: BlockingProducer, reader: BlockingConsumer) -> None:
+    assert_type(kafka_producer.send("t", b"1"), RecordMetadata)
+    with kafka_producer.transaction(reader):
+        assert_type(next(iter(reader)).value, bytes | None)
+    with connect(Producer, bootstrap) as producer:
+        assert_type(producer, BlockingProducer[bytes, bytes])
+        producer.flush(timeout_ms=1)
+    with connect(Producer, bootstrap, key_serializer=serialize_str) as keyed:
+        assert_type(keyed, BlockingProducer[str, bytes])
+    with connect(Consumer, bootstrap, "t", value_deserializer=deserialize_int) as consumer:
+        assert_type(next(iter(consumer)).value, int | None)
+        consumer.commit()
+    with connect(Admin, bootstrap) as admin:
+        assert_type(admin.list_topics(), list[str])
+
+
+async def awaited(bootstrap: str) -> None:
+    async with connect(Producer, bootstrap) as producer:
+        assert_type(await producer.send("t", b"1"), RecordMetadata)
+"""
 
 
 def main() -> int:
@@ -37,6 +65,7 @@ def main() -> int:
             source = examples(str(page.relative_to(docs)))
             Path(directory, f"{page.stem.replace('-', '_')}_examples.py").write_text(source)
         Path(directory, "inference.py").write_text(INFERENCE)
+        Path(directory, "kit.py").write_text(KIT)
         Path(directory, "pyrightconfig.json").write_text(json.dumps({"typeCheckingMode": "strict"}))
         checkers = (("mypy", "--strict", "."), ("pyright", "--pythonpath", sys.executable))
         codes = [subprocess.call([sys.executable, "-m", *each], cwd=directory) for each in checkers]

@@ -6,6 +6,7 @@ Sequences arrive as tuples, which may be keys of maps.
 
 from __future__ import annotations
 
+import select
 import socket
 from collections.abc import Sequence
 from typing import Any, Final
@@ -13,6 +14,7 @@ from typing import Any, Final
 import msgpack
 
 from minikafka.testing.errors import ClusterError, NotReadyError
+from minikafka.testing.other_tools import without_gevent
 
 READ_BYTES: Final = 1 << 16
 REPLY_TIMEOUT_S: Final = 60.0
@@ -33,10 +35,14 @@ def new_unpacker() -> Any:
 
 
 class ControlChannel:
-    """The calling end. It blocks, and has one call in flight at a time."""
+    """The calling end. It blocks, and has one call in flight at a time.
+
+    It waits in `poll`, not in the socket's calls. blockbuster forbids those in an event loop, and
+    under gevent they would let another greenlet in, which a lock made before the patch admits.
+    """
 
     def __init__(self, sock: socket.socket) -> None:
-        sock.settimeout(REPLY_TIMEOUT_S)
+        sock.setblocking(False)
         self._socket = sock
         self._unpacker = new_unpacker()
         self._number = 0
@@ -45,8 +51,13 @@ class ControlChannel:
         """Begin a call, and pass file descriptors with it. Raises OSError."""
         self._number += 1
         data = pack((self._number, command, arguments))
-        sent = socket.send_fds(self._socket, [data[:1]], descriptors) if descriptors else 0
-        self._socket.sendall(data[sent:])
+        while data:
+            self._wait_for(select.POLLOUT)
+            if descriptors:
+                sent, descriptors = socket.send_fds(self._socket, [data[:1]], descriptors), ()
+            else:
+                sent = self._socket.send(data)
+            data = data[sent:]
 
     def receive(self) -> Any:
         """The result of the last call. Raises its error, or OSError if the process is gone."""
@@ -57,6 +68,7 @@ class ControlChannel:
                 if kind is not None:
                     raise _ERRORS[kind](value)
                 return value
+            self._wait_for(select.POLLIN)
             data = self._socket.recv(READ_BYTES)
             if not data:
                 raise ConnectionResetError("the process has ended")
@@ -65,3 +77,11 @@ class ControlChannel:
     def close(self) -> None:
         """Close this end; the process at the other one exits."""
         self._socket.close()
+
+    def _wait_for(self, event: int) -> None:
+        if self._socket.fileno() < 0:
+            raise ConnectionResetError("the channel is closed")
+        poll = without_gevent("select", "poll")()
+        poll.register(self._socket.fileno(), event)
+        if not poll.poll(REPLY_TIMEOUT_S * 1000):
+            raise TimeoutError(f"no answer in {REPLY_TIMEOUT_S:g} s")

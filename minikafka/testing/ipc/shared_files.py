@@ -5,12 +5,13 @@ Both rely on appends being atomic, so they need no lock, and outlive a node that
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.control import new_unpacker, pack
+from minikafka.testing.other_tools import real_os
 from minikafka.testing.timing import monotonic_s
 
 _LOG_MAX_BYTES: Final = 8 << 20
@@ -21,7 +22,7 @@ class Event(NamedTuple):
     """Something that happened in the cluster, `time_s` seconds after the last reset.
 
     `node` is None for what the test did. `kind` is one of fault, time, state, election, broker,
-    topic, group, error and log.
+    topic, group, error, connection and log.
     """
 
     time_s: float
@@ -35,47 +36,74 @@ class Event(NamedTuple):
 
 
 class EventLog:
-    """The events of the cluster in `directory`, as one of its processes sees them."""
+    """The events of the cluster in `directory`, as one of its processes sees them.
+
+    `start_log` has what the brokers have logged while they started, also after `clear`.
+    """
 
     def __init__(self, directory: str, node: int | None = None) -> None:
-        self._file = open(f"{directory}/events", "a+b", buffering=0)  # noqa: SIM115 -- see `close`
+        flags = real_os.O_RDWR | real_os.O_CREAT | real_os.O_APPEND
+        self._descriptor = real_os.open(f"{directory}/events", flags, 0o600)
         self._node = node
         self._began_s = monotonic_s()
+        self._is_full = False
+        self.start_log: list[Event] = []
 
     def add(self, kind: str, text: str) -> None:
-        """Append an event. A full log takes only those of the test."""
-        if self._node is None or self._size() < _LOG_MAX_BYTES:
-            self._file.write(pack((monotonic_s(), self._node, kind, text)))
+        """Append an event. A full log takes only those of the test. Raises ClusterError."""
+        was_full, self._is_full = self._is_full, self._size() >= _LOG_MAX_BYTES
+        if self._node is None or not self._is_full:
+            self._append(kind, text)
+        elif not was_full:
+            self._append("log", "there are too many events: no more until a reset")
 
-    def read(self) -> list[Event]:
-        """All events since `clear`, oldest first."""
+    def read(self, since_s: float = 0.0) -> list[Event]:
+        """The events since `clear`, and since this `monotonic_s`, oldest first."""
         unpacker = new_unpacker()
-        unpacker.feed(os.pread(self._file.fileno(), self._size(), 0))
-        events = [Event(max(0.0, at_s - self._began_s), *rest) for at_s, *rest in unpacker]
+        unpacker.feed(real_os.pread(self._descriptor, self._size(), 0))
+        events = [
+            Event(max(0.0, at_s - self._began_s), *rest)
+            for at_s, *rest in unpacker
+            if at_s >= since_s
+        ]
         return sorted(events, key=lambda event: event.time_s)
+
+    def begin(self) -> None:
+        """The cluster has started: as `clear`, but what the brokers have logged stays."""
+        self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
+        self.clear()
+        for each in self.start_log:
+            real_os.write(self._descriptor, pack((0.0, *each[1:])))
 
     def clear(self) -> None:
         """Forget all events, and count time from now."""
-        self._file.truncate(0)
+        real_os.ftruncate(self._descriptor, 0)
         self._began_s = monotonic_s()
 
     def close(self) -> None:
         """Close the file."""
-        self._file.close()
+        descriptor, self._descriptor = self._descriptor, -1
+        real_os.close(descriptor)
+
+    def _append(self, kind: str, text: str) -> None:
+        real_os.write(self._descriptor, pack((monotonic_s(), self._node, kind, text)))
 
     def _size(self) -> int:
-        return os.fstat(self._file.fileno()).st_size
+        if self._descriptor < 0:
+            raise ClusterError("the cluster is closed")
+        return real_os.fstat(self._descriptor).st_size
 
 
-def format_events(events: Sequence[Event]) -> str:
-    """One line per event; repetitions are counted, and the middle of a long list is left out."""
+def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
+    """One line per event; repetitions are counted, and the middle of a long list is left out
+    unless it is wanted `whole`."""
     lines = []
     for _, same in groupby(events, key=lambda event: event[1:]):
         first, *others = same
         lines.append(f"{first} ({len(others) + 1} times)" if others else str(first))
-    if len(lines) > _SHOWN_MAX:
+    if len(lines) > _SHOWN_MAX and not whole:
         half = _SHOWN_MAX // 2
-        lines[half:-half] = [f"... {len(lines) - _SHOWN_MAX} more in events() ..."]
+        lines[half:-half] = [f"... {len(lines) - _SHOWN_MAX} more: see --minikafka-log ..."]
     return "\n".join(lines)
 
 
@@ -89,6 +117,6 @@ def increment(counter: str) -> int:
 def count_of(counter: str) -> int:
     """The value of the counter at this path."""
     try:
-        return os.stat(counter).st_size
+        return real_os.stat(counter).st_size
     except FileNotFoundError:
         return 0

@@ -15,10 +15,12 @@ from minikafka.runtime.entropy import random_source
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import NodeSpec
+from minikafka.testing.node.broker_log import BrokerLog
 from minikafka.testing.node.clock import MovableClock
 from minikafka.testing.node.coordinators import Groups, Presence, Transactions
 from minikafka.testing.node.disk import FaultyDisk
 from minikafka.testing.node.interceptor import RequestFilters
+from minikafka.testing.node.left_over import LeftOverClients
 from minikafka.testing.node.logs import Logs
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.node.network import Network
@@ -36,12 +38,16 @@ class Agent:
     def __init__(self, spec: NodeSpec, network: Network, events: EventLog) -> None:
         self._spec = spec
         self._events = events
+        self._log = BrokerLog(events, network)
+        self._left_over = LeftOverClients(network, events)
         self._clock = MovableClock()
         self._disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
         self._request_faults = RequestFaults(spec.node_id)
         self._parts: dict[str, object] = {
             "agent": self,
             "network": network,
+            "log": self._log,
+            "left_over": self._left_over,
             "clock": self._clock,
             "disk": self._disk,
             "requests": self._request_faults,
@@ -74,6 +80,8 @@ class Agent:
     async def _start(self) -> None:
         spec, random = self._spec, random_source()
         settings = check_spec(spec)
+        self._log.configure(settings)
+        self._clock.spares_backdated = "log.retention.check.interval.ms" not in spec.config
         metadata_disk = FaultyDisk(spec.node_id, fsync=spec.fsync)  # never given a fault
         format_node(spec, settings, metadata_disk, random, self._clock.wall.now_ms())
         self._broker = Broker(
@@ -111,6 +119,7 @@ class Agent:
             self._events,
             api_versions=self._spec.api_versions,
             faults=self._request_faults,
+            left_over=self._left_over,
             filters=(presence.filter, self._groups.filter, positions.filter),
         ).intercept
 

@@ -74,6 +74,12 @@ class Call:
             for partition in getattr(topic, fields.partitions):
                 yield (name, getattr(partition, fields.partition)), partition
 
+    def copy_records(self) -> None:
+        """Before the request is put off: those of a Produce are views of a shared buffer."""
+        if self.key == ApiKey.PRODUCE:
+            for _, entry in self.places():
+                entry.records = entry.records and memoryview(bytearray(entry.records))
+
     def leave_fetch_session(self) -> None:
         """Make the client name all partitions in each Fetch, as after an eviction (KIP-227)."""
         if self.request.session_epoch > 0:

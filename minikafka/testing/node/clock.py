@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from uuid import UUID
 
 from minikafka.log.partition_log import PartitionLog
@@ -19,17 +20,23 @@ from minikafka.replication.partition import Partition
 from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.clock import AgeClock, WallClock
 
+_BACKDATED_MS = 60_000
 _Position = tuple[UUID, int, int]
 """(topic id, partition, offset)"""
 
 
 class MovableClock(AgeClock):
-    """The age clock, and the wall clock that moves with it. `replicas` is set once they exist."""
+    """The age clock, and the wall clock that moves with it. `replicas` is set once they exist.
+
+    With `spares_backdated`, the checks that come by themselves take no segment for older than its
+    file. A producer with a frozen clock would else lose its records to one of them now and then.
+    """
 
     def __init__(self) -> None:
         self.wall = WallClock()
         super().__init__(asyncio.get_running_loop(), self.wall)
         self.replicas: ReplicaManager | None = None
+        self.spares_backdated = False
         self._history: Sequence[tuple[int, int]] = ()
         # By the end of a segment, which stays when compaction writes a new file.
         self._last_written_ms: dict[_Position, int] = {}
@@ -60,7 +67,18 @@ class MovableClock(AgeClock):
     def _fire(self) -> int:
         if self.wall.offset_ms:
             self._date_segments()
-        return super()._fire()
+        if self.wall.offset_ms or not self.spares_backdated:
+            return super()._fire()
+        limit_ms = self.wall.now_ms() - _BACKDATED_MS
+        segments = [each for _, log in self._logs() for each in log.segments.all if each.size]
+        backdated = [each for each in segments if each.largest.timestamp < limit_ms]
+        for segment in backdated:
+            with suppress(OSError):  # the broker meets it too
+                segment.written_ms = _modified_ms(segment)
+        fired = super()._fire()
+        for segment in backdated:
+            segment.written_ms = -1
+        return fired
 
     def _logs(self) -> Iterator[tuple[Partition, PartitionLog]]:
         for partition in list(self.replicas or ()):
@@ -82,7 +100,7 @@ class MovableClock(AgeClock):
 
     def _written_ms(self, segment: Segment) -> int:
         """The node's time at the last append; -1 if its clock had not been moved by then."""
-        real_ms = os.stat(segment.files.path(LOG_SUFFIX)).st_mtime_ns // 1_000_000
+        real_ms = _modified_ms(segment)
         offsets = [offset_ms for since_ms, offset_ms in self._history if since_ms < real_ms]
         return real_ms + min(offsets[-1], self.wall.offset_ms) if offsets else -1
 
@@ -101,6 +119,10 @@ class MovableClock(AgeClock):
             except OSError as error:
                 assert self.replicas is not None
                 self.replicas.storage_failed(partition, error)
+
+
+def _modified_ms(segment: Segment) -> int:
+    return os.stat(segment.files.path(LOG_SUFFIX)).st_mtime_ns // 1_000_000
 
 
 def _date_producers(log: PartitionLog, from_offset: int, written_ms: int) -> None:

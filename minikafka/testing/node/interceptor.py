@@ -16,7 +16,7 @@ from minikafka.network.client_connection import ClientConnection
 from minikafka.network.exchange import Exchange
 from minikafka.network.region_sender import Part, RegionLostError, read_region, release_regions
 from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import ErrorCode, error_code
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.schema import fields_of
 from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import MissingExtraError
@@ -25,6 +25,7 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import CLIENT_LISTENER
 from minikafka.testing.ipc.topic_fields import api_title
 from minikafka.testing.node.call import Call
+from minikafka.testing.node.left_over import LeftOverClients
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.node.request_faults import RequestFaults
 
@@ -43,6 +44,7 @@ class RequestFilters:
         *,
         api_versions: Mapping[int, int],
         faults: RequestFaults,
+        left_over: LeftOverClients,
         filters: Sequence[Callable[[Call], None]],
     ) -> None:
         self._dispatcher = dispatcher
@@ -50,6 +52,7 @@ class RequestFilters:
         self._events = events
         self._api_versions = api_versions
         self._faults = faults
+        self._left_over = left_over
         self._filters = (*filters, faults.filter)
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
@@ -59,6 +62,7 @@ class RequestFilters:
             return
         services = context.services
         call = Call(api, context, request)
+        missing = self._left_over.notice(call, context)
         known_faults = self._faults.candidates(call)
         for each in self._filters:
             each(call)
@@ -81,15 +85,19 @@ class RequestFilters:
         forward = partial(self._dispatcher.handle, api, tapped, call.request)
         is_lookup = call.key == ApiKey.FIND_COORDINATOR
         topic = _COORDINATOR_TOPICS.get(call.request.key_type) if is_lookup else None
-        if topic is None or topic in services.image.topics:
-            forward()
+        if topic is not None and topic not in services.image.topics:
+            missing = [topic]  # spares the first client a backoff of up to a second
+        if missing:
+            call.copy_records()
+            services.scope.spawn(self._create_first(missing, forward), f"create {missing[0]}")
         else:
-            services.scope.spawn(self._create_first(topic, forward), f"create {topic}")
+            forward()
 
-    async def _create_first(self, topic: str, forward: Callable[[], None]) -> None:
-        """Spare the first client COORDINATOR_NOT_AVAILABLE, and its backoff of up to a second."""
+    async def _create_first(self, topics: list[str], forward: Callable[[], None]) -> None:
         try:
-            await self._metadata.create_internal_topics([topic])
+            await self._metadata.applied(await self._metadata.create_with_defaults(topics))
+        except (ValueError, KafkaError) as error:  # the client is told what any broker would say
+            self._events.add("error", str(error))
         finally:
             forward()
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import inspect
-import logging
 import os
 import socket
 import traceback
@@ -25,22 +24,10 @@ from minikafka.testing.node.network import Network, NodeLoop
 _YOUNG_OBJECTS: Final = 20_000
 
 
-class _EventHandler(logging.Handler):
-    """Puts the broker's warnings and errors into the event log."""
-
-    def __init__(self, events: EventLog) -> None:
-        super().__init__(logging.WARNING)
-        self._events = events
-
-    def emit(self, record: logging.LogRecord) -> None:
-        self._events.add("log", self.format(record))
-
-
 def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any]) -> None:
     """Run the node of this `NodeSpec`. `conditions` are commands to obey before it starts."""
     spec = NodeSpec(*fields)
     events = EventLog(spec.directory, spec.node_id)
-    logging.getLogger().addHandler(_EventHandler(events))
     gc.set_threshold(_YOUNG_OBJECTS)
     gc.enable()
     loop = NodeLoop()

@@ -130,8 +130,8 @@ class Metadata:
         _require_created(decision.response)
         return await self._commit(decision.records)
 
-    async def create_internal_topics(self, names: Sequence[str]) -> int:
-        """Create those that are missing, as the first FindCoordinator would; on any node."""
+    async def create_with_defaults(self, names: Sequence[str]) -> int:
+        """Create those that are missing, as a client's first request would; on any node."""
         topics = [creatable_topic(name, self._services.settings) for name in names]
         request = CreateTopicsRequest(topics=topics, timeout_ms=_CREATE_TIMEOUT_MS)
         response = await self._services.controller.handle(request, _CREATE_VERSION, None)

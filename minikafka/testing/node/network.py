@@ -23,6 +23,7 @@ class Network:
         self._node = spec.node_id
         self.node_by_port = spec.node_by_port
         self._relays: dict[Relay, None] = {}
+        self._of_clients: dict[tuple[object, ...], Relay] = {}
         self._faults: list[LinkFault] = []
         self._holds: list[LinkFault] = []
         self._changed = asyncio.Event()
@@ -55,15 +56,34 @@ class Network:
             if any(self._matching(selected, relay.peer, relay.client_id)):
                 relay.drop()
 
-    def client_ids(self) -> list[str]:
-        """The id of each connected client that has sent a request."""
-        return [r.client_id for r in self._relays if r.client_id is not None and r.has_socket]
+    def relay_at(self, address: tuple[object, ...]) -> Relay | None:
+        """The connection of the client at this host and port."""
+        return self._of_clients.get(address)
 
-    def close_clients(self, keep: Collection[str]) -> list[str]:
-        """Close the connections of all other clients; returns their ids."""
+    def client_ids(self) -> list[str]:
+        """The id of each connected client that has sent a request, since the reset if spared."""
+        return [
+            relay.client_id
+            for relay in self._relays
+            if relay.client_id is not None and relay.has_socket and not relay.is_dormant
+        ]
+
+    def has_spared(self) -> bool:
+        """Whether a producer of an earlier test is still connected."""
+        return any(relay.was_spared and relay.has_socket for relay in self._relays)
+
+    def close_clients(self, keep: Collection[str], spare_producers: bool) -> list[str]:
+        """Close the connections of all other clients, or all but those of idle producers (see
+        `left_over`); returns the ids of both.
+        """
         closed = [client for client in self.client_ids() if client not in keep]
         for relay in list(self._relays):
-            if relay.client_id is not None and not (relay.client_id in keep and relay.has_socket):
+            if relay.client_id is None or (relay.client_id in keep and relay.has_socket):
+                continue
+            is_idle = relay.has_socket and not relay.inward.size_bytes
+            if relay.only_produces and is_idle and (spare_producers or relay.is_dormant):
+                relay.was_spared = relay.is_dormant = True
+            else:
                 relay.drop()
         return closed
 
@@ -74,8 +94,12 @@ class Network:
     def _update(self, relay: Relay) -> None:
         if relay.is_closing() and not relay.has_socket:
             self._relays.pop(relay, None)
+            if self._of_clients.get(relay.address) is relay:
+                del self._of_clients[relay.address]
             return
         self._relays[relay] = None
+        if relay.peer == CLIENTS:
+            self._of_clients[relay.address] = relay
         inward, outward = self._matching(self._faults + self._holds, relay.peer, relay.client_id)
         relay.outward.set_faults(outward)
         relay.inward.set_faults(inward)

@@ -79,13 +79,16 @@ class Relay(asyncio.Protocol):
     """The protocol of a socket, and the transport of the broker's protocol `inner`.
 
     `on_change` is called when it opens, when `client_id` is known, and when either end closes.
+    A connection that `only_produces` may be spared by a reset, and `is_dormant` until its next use.
     """
 
     def __init__(self, inner: Any, peer: Peer, on_change: Callable[[Relay], None]) -> None:
         self.inner = inner
         self.peer = peer
         self.client_id: str | None = None
-        self.has_socket = True
+        self.address: tuple[object, ...] = ()
+        self.has_socket = self.only_produces = True
+        self.was_spared = self.is_dormant = False
         self.inward = Direction(self._receive)
         self.outward = Direction(self._write)
         self._on_change = on_change
@@ -104,6 +107,7 @@ class Relay(asyncio.Protocol):
 
     def connection_made(self, transport: Any) -> None:
         self._transport: asyncio.Transport = transport
+        self.address = tuple(transport.get_extra_info("peername") or ())[:2]
         self._on_change(self)
         self.inner.connection_made(self)
 

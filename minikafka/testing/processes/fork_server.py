@@ -61,6 +61,10 @@ class ForkServer:
         """Where clusters keep their files."""
         return self._directory
 
+    def remove(self, directory: str) -> None:
+        """Remove a cluster's files; in the test's process, `shutil` may be a fake."""
+        remove_paths((directory,))
+
     def real_time_ms(self) -> int:
         """The time since 1970."""
         return WallClock().now_ms()

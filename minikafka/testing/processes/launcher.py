@@ -14,6 +14,7 @@ from typing import Any, Final
 import minikafka
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.ipc.control import ControlChannel
+from minikafka.testing.other_tools import real_files
 
 _PROGRAM: Final = """\
 import gc, sys; gc.disable(); sys.path += sys.argv[3:]
@@ -24,6 +25,7 @@ _PASSED_ON: Final = ("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREF
 class Launcher:
     """Starts a fork server, without waiting for it. Any number of clusters may share one."""
 
+    @real_files()
     def __init__(self) -> None:
         if sys.platform == "win32":
             raise ClusterError("minikafka's broker needs Linux or macOS; on Windows, use WSL.")

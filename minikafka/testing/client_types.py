@@ -1,0 +1,187 @@
+"""The types of the SDK's clients in a plain test: their methods without `await`.
+
+They are for annotations, such as `kafka_producer: BlockingProducer`. An async test annotates the
+same fixture as `Producer`. At run time both are a `ClientProxy`.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast
+
+from minikafka.testing.timing import Duration
+from minikafka_client import (
+    Admin,
+    Consumer,
+    ConsumerRecord,
+    FetchedBatch,
+    HeadersLike,
+    Producer,
+    RecordMetadata,
+    SentBatch,
+    TopicPartition,
+)
+from minikafka_client.serialization.records import K, V
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(
+    method: Callable[Concatenate[Any, P], Awaitable[T]],
+) -> Callable[Concatenate[Any, P], T]:
+    return cast("Callable[Concatenate[Any, P], T]", method)
+
+
+def _plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
+    return method
+
+
+class BlockingProducer(ABC, Generic[K, V]):
+    """`Producer`, whose calls block. `send` returns when the record is acknowledged."""
+
+    start = _blocking(Producer.start)
+    close = _blocking(Producer.close)
+    ready = _blocking(Producer.ready)
+    flush = _blocking(Producer.flush)
+    partitions = _blocking(Producer.partitions)
+    metrics = _plain(Producer.metrics)
+    begin_transaction = _blocking(Producer.begin_transaction)
+    commit_transaction = _blocking(Producer.commit_transaction)
+    abort_transaction = _blocking(Producer.abort_transaction)
+
+    @abstractmethod
+    def send(
+        self,
+        topic: str,
+        value: V | None,
+        *,
+        key: K | None = None,
+        headers: HeadersLike = (),
+        partition: int | None = None,
+        timestamp_ms: int | None = None,
+    ) -> RecordMetadata: ...
+
+    @abstractmethod
+    def post(
+        self,
+        topic: str,
+        value: V | None,
+        *,
+        key: K | None = None,
+        headers: HeadersLike = (),
+        partition: int | None = None,
+        timestamp_ms: int | None = None,
+    ) -> None: ...
+
+    @abstractmethod
+    def send_many(
+        self,
+        topic: str,
+        values: Sequence[V | None],
+        *,
+        keys: Sequence[K | None] | None = None,
+        headers: HeadersLike = (),
+        partition: int | None = None,
+        timeout_ms: float | None = None,
+    ) -> list[SentBatch]: ...
+
+    @abstractmethod
+    def transaction(
+        self, consumer: BlockingConsumer[Any, Any] | None = None, *, timeout_ms: float | None = None
+    ) -> AbstractContextManager[None]: ...
+
+    @abstractmethod
+    def send_offsets(
+        self,
+        consumer: BlockingConsumer[Any, Any],
+        offsets: Mapping[TopicPartition, int] | None = None,
+        *,
+        timeout_ms: float | None = None,
+    ) -> None: ...
+
+
+class BlockingConsumer(ABC, Generic[K, V]):
+    """`Consumer`, whose calls block. Reads without `timeout_ms` raise WaitTimeout after
+    `read_timeout`, by default the kit's timeout.
+    """
+
+    read_timeout: Duration | None
+    assignment: list[TopicPartition]
+    failure: BaseException | None
+
+    start = _blocking(Consumer.start)
+    stop = _plain(Consumer.stop)
+    close = _blocking(Consumer.close)
+    assign = _plain(Consumer.assign)
+    position = _blocking(Consumer.position)
+    seek = _plain(Consumer.seek)
+    seek_to_start = _plain(Consumer.seek_to_start)
+    seek_to_end = _plain(Consumer.seek_to_end)
+    seek_to_committed = _plain(Consumer.seek_to_committed)
+    pause = _plain(Consumer.pause)
+    resume = _plain(Consumer.resume)
+    commit = _blocking(Consumer.commit)
+    committed = _blocking(Consumer.committed)
+    group_metadata = _plain(Consumer.group_metadata)
+    consumed_offsets = _plain(Consumer.consumed_offsets)
+    offsets_for_times = _blocking(Consumer.offsets_for_times)
+    beginning_offsets = _blocking(Consumer.beginning_offsets)
+    end_offsets = _blocking(Consumer.end_offsets)
+    partitions = _blocking(Consumer.partitions)
+    lag = _plain(Consumer.lag)
+    metrics = _plain(Consumer.metrics)
+
+    @abstractmethod
+    def __iter__(self) -> Iterator[ConsumerRecord[K, V]]: ...
+
+    @abstractmethod
+    def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]: ...
+
+    @abstractmethod
+    def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]: ...
+
+    @abstractmethod
+    def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None: ...
+
+
+class BlockingAdmin:
+    """`Admin`, whose calls block."""
+
+    start = _blocking(Admin.start)
+    close = _blocking(Admin.close)
+    metrics = _plain(Admin.metrics)
+    create_topic = _blocking(Admin.create_topic)
+    delete_topic = _blocking(Admin.delete_topic)
+    list_topics = _blocking(Admin.list_topics)
+    describe_topic = _blocking(Admin.describe_topic)
+    create_partitions = _blocking(Admin.create_partitions)
+    delete_records = _blocking(Admin.delete_records)
+    list_offsets = _blocking(Admin.list_offsets)
+    elect_leaders = _blocking(Admin.elect_leaders)
+    alter_partition_reassignments = _blocking(Admin.alter_partition_reassignments)
+    list_partition_reassignments = _blocking(Admin.list_partition_reassignments)
+    describe_producers = _blocking(Admin.describe_producers)
+    describe_configs = _blocking(Admin.describe_configs)
+    alter_configs = _blocking(Admin.alter_configs)
+    list_config_resources = _blocking(Admin.list_config_resources)
+    describe_client_quotas = _blocking(Admin.describe_client_quotas)
+    alter_client_quotas = _blocking(Admin.alter_client_quotas)
+    list_groups = _blocking(Admin.list_groups)
+    describe_group = _blocking(Admin.describe_group)
+    delete_group = _blocking(Admin.delete_group)
+    list_group_offsets = _blocking(Admin.list_group_offsets)
+    group_lag = _blocking(Admin.group_lag)
+    alter_group_offsets = _blocking(Admin.alter_group_offsets)
+    delete_group_offsets = _blocking(Admin.delete_group_offsets)
+    list_transactions = _blocking(Admin.list_transactions)
+    describe_transaction = _blocking(Admin.describe_transaction)
+    abort_transaction = _blocking(Admin.abort_transaction)
+    describe_cluster = _blocking(Admin.describe_cluster)
+    unregister_broker = _blocking(Admin.unregister_broker)
+    describe_log_dirs = _blocking(Admin.describe_log_dirs)
+    describe_quorum = _blocking(Admin.describe_quorum)
+    describe_features = _blocking(Admin.describe_features)
+    update_features = _blocking(Admin.update_features)

@@ -1,0 +1,175 @@
+"""No wait is endless or silent, and the events say what the brokers have said."""
+
+import gc
+import os
+import socket
+import struct
+import weakref
+
+import pytest
+from testing.foreign_clients import PATIENCE_S, until
+
+from minikafka.testing import (
+    BlockingAdmin,
+    BlockingConsumer,
+    BlockingProducer,
+    Cluster,
+    WaitTimeout,
+    connect,
+)
+from minikafka_client import Admin, Consumer, Producer
+
+READS = {
+    "iter": lambda consumer: next(iter(consumer)),
+    "records": lambda consumer: list(consumer.records()),
+    "batches": lambda consumer: list(consumer.batches(timeout_ms=None)),
+    "next_batch": lambda consumer: consumer.next_batch(),
+}
+
+
+def texts(cluster, kind):
+    return [event.text for event in cluster.events() if event.kind == kind]
+
+
+def ask_in_version(cluster, key, version):
+    host, port = cluster.bootstrap.split(":")
+    header = struct.pack(">hhih", key, version, 1, 3) + b"old"
+    with socket.create_connection((host, int(port)), PATIENCE_S) as connection:
+        connection.sendall(len(header).to_bytes(4) + header)
+        while connection.recv(1 << 16):
+            continue
+
+
+@pytest.mark.parametrize("read", READS)
+def test_a_read_says_what_it_waited_for_and_the_consumer_goes_on(one, clients, read):
+    one.create_topic("t")
+    writer = clients.writer()
+    writer.send("t", b"first")
+    with connect(Consumer, one.bootstrap, "t", group="g", start="earliest") as consumer:
+        assert next(iter(consumer)).value == b"first"
+        consumer.read_timeout = "50ms"
+        said = r"after 0.05 s: minikafka-consumer has got no record from t in the group g; t-0 is r"
+        with pytest.raises(WaitTimeout, match=said):
+            READS[read](consumer)
+        consumer.read_timeout = None
+        writer.send("t", b"second")
+        assert next(iter(consumer)).value == b"second"
+
+
+async def test_an_async_read_has_the_deadline_unless_it_has_its_own(one):
+    async with connect(Consumer, one.bootstrap, pattern="none.*", group="g") as consumer:
+        consumer.read_timeout = 0
+        with pytest.raises(WaitTimeout, match=r"from none\.\* .* it has no partitions"):
+            await anext(aiter(consumer))
+        assert await consumer.next_batch(20) is None
+        assert [record async for record in consumer.records(timeout_ms=20)] == []
+    with pytest.raises(RuntimeError, match="this client is closed"):
+        consumer.metrics()
+
+
+def test_a_hook_may_call_its_own_client(one, clients):
+    one.create_topic("t")
+    writer, opened = clients.writer(), []
+    writer.send("t", b"skipped")
+    writer.send("t", b"read")
+
+    async def skip_one(places):
+        opened[0].seek(("t", 0), 1)
+
+    with (
+        one.faults.delay_response("JoinGroup", "1h") as held,
+        connect(Consumer, one.bootstrap, "t", group="g", on_assigned=skip_one) as consumer,
+    ):
+        opened.append(consumer)
+        held.end()
+        assert next(iter(consumer)).value == b"read"
+
+
+@pytest.mark.parametrize(
+    ("typed", "client"),
+    [(BlockingProducer, Producer), (BlockingConsumer, Consumer), (BlockingAdmin, Admin)],
+)
+def test_the_types_have_all_that_the_clients_have(typed, client):
+    declared = {*vars(typed), *typed.__annotations__} - {"read_timeout"}
+    assert {name for name in declared if name[0] != "_"} == {n for n in dir(client) if n[0] != "_"}
+
+
+def test_nothing_was_sent(one, clients):
+    one.assert_values("t", [])
+    one.assert_no_records("t", during=0)
+    assert one.topics() == {}
+    writer = clients.writer(linger_ms=200)
+    writer.post("t", b"late")
+    with pytest.raises(AssertionError, match=r"t has \[b'late'\], expected no record"):
+        one.assert_no_records("t", during=PATIENCE_S)
+    with pytest.raises(AssertionError, match=r"t has \[b'late'\], expected \[\]"):
+        one.assert_values("t", [])
+
+
+def test_a_closed_connection_is_explained(one):
+    ask_in_version(one, 2, 0)
+    (said,) = texts(one, "connection")
+    assert said.startswith("old at 127.0.0.1:")
+    assert "LIST_OFFSETS version 0 is not served: ListOffsets has versions 1 to " in said
+    assert said.endswith("Kafka 4 has dropped the older ones")
+    assert texts(one, "log") == []
+
+
+def test_the_log_of_the_start_and_its_level(launcher):
+    config = {"minikafka.log.level": "INFO", "metric.reporters": "x"}
+    config["connections.max.idle.ms"] = 200
+    with Cluster(launcher=launcher, config=config) as cluster:
+        assert "without effect in this version: metric.reporters" in texts(cluster, "log")
+        assert len(texts(cluster, "log")) > 1
+        host, port = cluster.bootstrap.split(":")
+        with socket.create_connection((host, int(port)), PATIENCE_S) as silent:
+            assert silent.recv(1) == b""
+        assert texts(cluster, "connection")[0].endswith("idle")
+
+
+def test_a_started_cluster_runs_until_it_is_closed(launcher):
+    cluster = weakref.ref(Cluster(launcher=launcher).start())
+    gc.collect()
+    (pid,) = cluster().pids.values()
+    assert cluster().topics() == {}
+    cluster().close()
+    gc.collect()
+    assert cluster() is None
+    with pytest.raises(ProcessLookupError):
+        os.kill(pid, 0)
+
+
+@pytest.mark.parametrize("options", [{"retries": 0}, {"acks": 0}, {"enable_idempotence": True}])
+def test_a_spared_producer_brings_back_only_what_it_writes_to(one, clients, options):
+    writer = clients.writer(**options)
+    for topic in ("t", "other"):
+        writer.send(one.create_topic(topic), b"before")
+        one.wait_for_records(topic)
+    assert one.reset(spare_producers=True) == ["writer"]
+    one.assert_no_records("t", during="200ms")  # it would have reconnected after 10 ms
+    assert (one.topics(), one.clients(), one.reset()) == ({}, [], [])
+    writer.send("t", b"after")
+    one.assert_values("t", ["after"])
+    assert (list(one.topics()), one.clients()) == (["t"], ["writer"])
+
+
+def test_a_client_that_brings_its_topic_back_is_named(one, clients):
+    consumer = clients.consumer(allow_auto_create_topics=True)
+    consumer.subscribe([one.create_topic("t")])
+    until(lambda: consumer.poll(0) is None and consumer.assignment())
+    assert one.reset(spare_producers=True) == ["reader"]
+    until(lambda: "t" in one.topics())
+    said = "reader has t created by asking for it; a client of this id was left open before a reset"
+    assert said in texts(one, "state")
+
+
+def test_old_timestamps_survive_the_checks_that_come_by_themselves(launcher):
+    with Cluster(launcher=launcher, config={"log.initial.task.delay.ms": 500}) as cluster:
+        with connect(Producer, cluster.bootstrap) as producer:
+            producer.send(cluster.create_topic("old"), b"1", timestamp_ms=1000)
+            producer.send(cluster.create_topic("witness", config={"retention.ms": 1}), b"1")
+        cluster.faults.restart(1)
+        until(lambda: not cluster.records("witness"))
+        cluster.assert_values("old", ["1"], timeout=0)
+        cluster.advance("1s")
+        cluster.assert_values("old", [])
