@@ -51,6 +51,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("clients/minikafka_client/__init__.py", rules.imports, "import_module", _OPTIONAL),
     ("clients/minikafka_client/options/constructor.py", rules.imports, "translate", _OPTIONAL),
     ("clients/minikafka_client/security/settings.py", rules.imports, "Authenticator", _OPTIONAL),
+    ("clients/*/security/tokens.py", rules.supervised, "to_thread", "a provider may block"),
     ("minikafka/sim/loop.py", rules.sizes, "SimLoop", _ASYNCIO),
     ("minikafka/runtime/*", rules.repeatable, "", "where time and randomness enter the program"),
     ("minikafka/runtime/*", rules.supervised, "", "the scopes and executors themselves"),

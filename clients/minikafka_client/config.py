@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple, cast
+from typing import Any, Final, NamedTuple, cast
 
 from minikafka_client.errors import ConfigError
 from minikafka_client.observability.tracing import Tracer
 from minikafka_client.security.settings import Security, SecurityOptions
+
+_MAX_IDLE: Final = "connections_max_idle_ms"
 
 
 class ConnectionOptions(SecurityOptions, total=False):
@@ -22,6 +24,8 @@ class ConnectionOptions(SecurityOptions, total=False):
     reconnect_backoff_ms: float
     reconnect_backoff_max_ms: float
     metadata_max_age_ms: float
+    connections_max_idle_ms: float | None
+    socket_keepalive_enable: bool
     allow_auto_create_topics: bool
     tracer: Tracer | None
 
@@ -53,12 +57,15 @@ class ClientConfig(NamedTuple):
     allow_auto_create_topics: bool = True
     tracer: Tracer | None = None
     security: Security = Security()
+    connections_max_idle_ms: float | None = 540_000
+    """An unused connection is closed after this long; never with None, 0 or -1."""
+    socket_keepalive_enable: bool = True
 
     @classmethod
     def of(cls, bootstrap: str | Iterable[str], options: Mapping[str, Any]) -> ClientConfig:
         """The config for a constructor's arguments. Raises ConfigError."""
         for name, value in options.items():
-            if name.endswith("_ms"):
+            if name.endswith("_ms") and not (name == _MAX_IDLE and value in (None, -1)):
                 at_least(name, value, 0)
         if not isinstance(options.get("client_id"), str | None):
             raise ConfigError(f"client_id is {options['client_id']!r}, a string is needed")

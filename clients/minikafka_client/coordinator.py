@@ -16,6 +16,7 @@ from minikafka.protocol.messages.find_coordinator import (
 )
 from minikafka.protocol.types import Message
 from minikafka_client.cluster import COORDINATOR, Cluster
+from minikafka_client.cluster.versions import Request
 from minikafka_client.errors import BrokerError, NotConnected, Timeout
 
 R = TypeVar("R", bound=Message)
@@ -48,7 +49,7 @@ class Coordinator:
 
     async def ask(
         self,
-        request: Message,
+        request: Request,
         response: type[R],
         deadline: float,
         at_most: int | None = None,
@@ -87,11 +88,15 @@ class Coordinator:
             channel.close()
 
     async def _find(self, deadline: float) -> int:
-        request = FindCoordinatorRequest(coordinator_keys=[self._key], key_type=self._key_type)
+        def request(version: int) -> FindCoordinatorRequest:
+            if version < 4:  # KIP-699
+                return FindCoordinatorRequest(key=self._key, key_type=self._key_type)
+            return FindCoordinatorRequest(coordinator_keys=[self._key], key_type=self._key_type)
+
         answer = await self._cluster.ask(
             None, request, FindCoordinatorResponse, deadline, at_most=_FIND_AT_MOST
         )
-        (found,) = answer.coordinators
+        found = answer.coordinators[0] if answer.coordinators else answer
         self.check(found.error_code, found.error_message)
         known = self._cluster.nodes.get(found.node_id)
         if known is None or (known.host, known.port) != (found.host, found.port):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -17,6 +18,7 @@ from minikafka.protocol.messages.offset_commit import (
 from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
@@ -170,15 +172,9 @@ class GroupCoordinator(Coordinator):
         self, places: list[TopicPartition] | None, deadline: float
     ) -> tuple[dict[TopicPartition, int], Failures]:
         """One OffsetFetch; an offset that an open transaction holds fails. Raises as `ask`."""
-        topics = [
-            OffsetFetchRequestTopics(name=name, partition_indexes=indexes)
-            for name, indexes in by_topic(places or ()).items()
-        ]
-        asked = OffsetFetchRequestGroup(
-            group_id=self.group_id, topics=None if places is None else topics
-        )
-        request = OffsetFetchRequest(groups=[asked], require_stable=True)
-        (group,) = (await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)).groups
+        request = partial(_offset_fetch, self.group_id, places)
+        answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)
+        group = answer.groups[0] if answer.groups else answer
         self.check(group.error_code)
         offsets = {}
         failures: Failures = {}
@@ -195,3 +191,18 @@ class GroupCoordinator(Coordinator):
     def _failure(self, code: int, place: TopicPartition) -> BrokerError:
         self.forget_if_moved(code)
         return BrokerError(code, f"group {self.group_id}, {describe([place])}")
+
+
+def _offset_fetch(
+    group_id: str, places: list[TopicPartition] | None, version: int
+) -> OffsetFetchRequest:
+    """Version 7 brought stable offsets (KIP-447), version 8 a list of groups (KIP-709)."""
+    asked = by_topic(places or ()).items()
+    if version < 8:
+        plain = [OffsetFetchRequestTopic(name=name, partition_indexes=each) for name, each in asked]
+        return OffsetFetchRequest(
+            group_id=group_id, topics=None if places is None else plain, require_stable=version == 7
+        )
+    topics = [OffsetFetchRequestTopics(name=name, partition_indexes=each) for name, each in asked]
+    group = OffsetFetchRequestGroup(group_id=group_id, topics=None if places is None else topics)
+    return OffsetFetchRequest(groups=[group], require_stable=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode
@@ -13,6 +14,7 @@ from minikafka.protocol.messages.list_offsets import (
     ListOffsetsTopic,
 )
 from minikafka_client.cluster import COORDINATOR, Cluster
+from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import BrokerError, ClientError, NotConnected
 from minikafka_client.fetched import TopicPartition, describe
 
@@ -20,6 +22,8 @@ LATEST: Final = -1
 EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
 _AT_MOST: Final = 8
+_SINCE: Final = {MAX_TIMESTAMP: (7, "MAX_TIMESTAMP"), -4: (8, "the earliest local offset")}
+"""Earlier versions take these for points in time, and answer with the first record."""
 
 
 class FoundOffset(NamedTuple):
@@ -76,15 +80,10 @@ async def ask_leaders(
         )
         by_leader.setdefault(leader, {}).setdefault(topic, []).append(wanted)
     for leader, topics in by_leader.items():
-        request = ListOffsetsRequest(
-            replica_id=-1,
-            isolation_level=isolation_level,
-            topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
-        )
         try:
             answer = await cluster.ask(
                 _idle_connection(cluster, leader),
-                request,
+                partial(_request, topics, isolation_level),
                 ListOffsetsResponse,
                 deadline,
                 at_most=_AT_MOST,
@@ -102,14 +101,27 @@ async def ask_leaders(
     raise_worst(failures)
 
 
+def _request(
+    topics: Mapping[str, list[ListOffsetsPartition]], isolation_level: int, version: int
+) -> ListOffsetsRequest:
+    for stamp, (since, name) in _SINCE.items():
+        if version < since and any(p.timestamp == stamp for each in topics.values() for p in each):
+            raise unsupported("ListOffsets", f"{name} needs version {since}, it has {version}")
+    return ListOffsetsRequest(
+        replica_id=-1,
+        isolation_level=isolation_level,
+        topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
+    )
+
+
 def _idle_connection(cluster: Cluster, node_id: int) -> int:
     """A broker responds in order, so its second connection is used while a long poll is open."""
 
-    def in_flight(key: int) -> int:
+    def load(key: int) -> tuple[float, int]:
         channel = cluster.connected(key)
-        return 0 if channel is None else channel.in_flight
+        return (0, 0) if channel is None else (channel.throttle.until, channel.in_flight)
 
-    return min(node_id, COORDINATOR - node_id, key=in_flight)
+    return min(node_id, COORDINATOR - node_id, key=load)
 
 
 def no_leader(cluster: Cluster, topic: str, partition: int) -> BrokerError:

@@ -24,6 +24,7 @@ from minikafka.channel.frame_receiver import FrameReceiver
 from minikafka.protocol.apis import ApiKey, first_flexible, response_header_version, valid_versions
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import MalformedMessage, ProtocolError
+from minikafka.protocol.headers import ResponseHeader
 from minikafka.protocol.messages.api_versions import ApiVersionsResponse
 from minikafka.protocol.types import Buffer, Message
 
@@ -97,22 +98,10 @@ class Channel(FrameReceiver):
         """The highest version that both sides speak. Raises UnsupportedApi."""
         version = self._agreed.get((api_key, at_most))
         if version is None:
-            version = self._agreed[api_key, at_most] = self._highest_common_version(
-                api_key, at_most
+            version = self._agreed[api_key, at_most] = _highest_common_version(
+                self.address, api_key, self._versions.get(api_key), at_most
             )
         return version
-
-    def _highest_common_version(self, api_key: int, at_most: int | None) -> int:
-        first, last = valid_versions(api_key)
-        if at_most is not None:
-            last = min(last, at_most)
-        theirs = self._versions.get(api_key)
-        if theirs is None or min(last, theirs[1]) < max(first, theirs[0]):
-            raise UnsupportedApi(
-                f"{_host_port(self.address)} speaks {ApiKey(api_key).name} in versions {theirs}, "
-                f"we in {first} to {last}"
-            )
-        return min(last, theirs[1])
 
     async def call(
         self, request: Message, response: type[R], timeout_s: float, *, at_most: int | None = None
@@ -143,13 +132,13 @@ class Channel(FrameReceiver):
         future: asyncio.Future[R] = self._loop.create_future()
 
         def deliver(frame: Buffer | None, position: int, failure: ChannelError | None) -> None:
-            if future.done():
-                return  # the caller has been cancelled
-            if frame is None:
+            if frame is not None:
+                answer = read(frame, position)[0]  # also for a caller that has been cancelled
+                if not future.done():
+                    future.set_result(answer)
+            elif not future.done():
                 assert failure is not None
                 future.set_exception(failure)
-            else:
-                future.set_result(read(frame, position)[0])
 
         self.submit(api_key, version, body, timeout_s, deliver)
         return future
@@ -171,7 +160,9 @@ class Channel(FrameReceiver):
         self._correlation_id = correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         headers = self._headers.get((api_key, version))
         if headers is None:
-            headers = self._headers[api_key, version] = self._headers_for(api_key, version)
+            headers = self._headers[api_key, version] = _headers_for(
+                self._client_id, api_key, version
+            )
         tail, header_bytes = headers
         size = _HEAD_BEHIND_SIZE + len(tail) + sum(map(len, body))
         head = _request_head.pack(size, api_key, version, correlation_id)
@@ -183,17 +174,12 @@ class Channel(FrameReceiver):
             )
             if self._timer is None or self._timer.when() > deadline:
                 self._set_timer(deadline)
+        if self._transport.is_closing():
+            return  # `connection_lost` is due and fails the request; uvloop would raise here
         if size < _JOINED_BELOW_BYTES:
             self._transport.write(b"".join((head, tail, *body)))
         else:
             self._transport.writelines([head + tail, *body])
-
-    def _headers_for(self, api_key: int, version: int) -> tuple[bytes, int]:
-        """(what follows the correlation id in requests, the bytes of the responses' header)."""
-        tail = self._client_id
-        if version >= first_flexible(api_key):
-            tail += b"\x00"
-        return tail, 5 if response_header_version(api_key, version) else 4
 
     def close(self, reason: str = "closed by us") -> None:
         """End the connection; requests in flight fail with ConnectionLost. Takes no time."""
@@ -221,11 +207,10 @@ class Channel(FrameReceiver):
             self.receiving_failed(MalformedMessage("an answer to another request"))
             return
         position = oldest.header_bytes
-        if position == 5 and frame[4]:
-            self.receiving_failed(MalformedMessage("tags in a response header"))
-            return
         self._in_flight.popleft()
         try:
+            if position == 5 and (len(frame) == 4 or frame[4]):  # tagged fields (KIP-482)
+                position = decoder(ResponseHeader, 1)(frame)[1]
             oldest.deliver(frame, position, None)
         except ProtocolError as error:
             lost = ConnectionLost(
@@ -283,6 +268,31 @@ class Channel(FrameReceiver):
             request.deliver(None, 0, reason)
         if self.on_close is not None:
             self.on_close(reason)
+
+
+def _highest_common_version(
+    address: tuple[str, int], api_key: int, theirs: tuple[int, int] | None, at_most: int | None
+) -> int:
+    first, last = valid_versions(api_key)
+    if at_most is not None:
+        last = min(last, at_most)
+    broker, name = _host_port(address), ApiKey(api_key).name
+    if theirs is None:
+        raise UnsupportedApi(f"{broker} does not serve {name}")
+    if min(last, theirs[1]) < max(first, theirs[0]):
+        raise UnsupportedApi(
+            f"{broker} speaks {name} in versions {theirs[0]} to {theirs[1]}, "
+            f"we in {first} to {last}"
+        )
+    return min(last, theirs[1])
+
+
+def _headers_for(client_id: bytes, api_key: int, version: int) -> tuple[bytes, int]:
+    """(what follows the correlation id in requests, the bytes of the responses' header)."""
+    tail = client_id
+    if version >= first_flexible(api_key):
+        tail += b"\x00"
+    return tail, 5 if response_header_version(api_key, version) else 4
 
 
 def _lost(address: tuple[str, int], cause: Exception | None) -> ConnectionLost:

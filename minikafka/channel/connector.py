@@ -43,14 +43,19 @@ async def connect(
     timeout_s: float,
     software: tuple[str, str],
     ssl: Any,
+    *,
+    ip: str | None = None,
 ) -> C:
-    """As `open_channel`, for a subclass of Channel."""
+    """As `open_channel`, for a subclass of Channel; `ip` is one of the host's addresses to use."""
     loop = asyncio.get_running_loop()
     host, port = address
+    name = host.removesuffix(".") if ssl else None  # neither SNI nor certificates have the dot
     try:
         with ExitStack() as on_failure:
             async with asyncio.timeout(timeout_s):
-                _, channel = await loop.create_connection(new_channel, host, port, ssl=ssl)
+                _, channel = await loop.create_connection(
+                    new_channel, ip or host, port, ssl=ssl, server_hostname=name
+                )
                 on_failure.callback(channel.close, "not opened")
                 # The first bytes of another protocol, read as a size, must not be allocated.
                 channel.frame_max_bytes = _API_VERSIONS_MAX_BYTES

@@ -233,6 +233,10 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         server.serving = start_serving
         return server
 
+    async def getaddrinfo(self, host: Any, port: Any, **_: Any) -> list[Any]:
+        """A machine's name is its only address."""
+        return [(0, 0, 0, "", (host, port))]
+
     async def create_connection(  # type: ignore[override]  # no sockets, no TLS
         self,
         protocol_factory: Callable[[], asyncio.BaseProtocol],

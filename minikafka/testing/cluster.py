@@ -62,7 +62,7 @@ class Cluster:
         config: Mapping[str, object] | None = None,
         broker_config: Mapping[int, Mapping[str, object]] | None = None,
         features: Mapping[str, int] | None = None,
-        api_versions: Mapping[str, int] | None = None,
+        api_versions: Mapping[str, int | None] | None = None,
         topics: Topics | None = None,
         port: int = 0,
         first_node_id: int | None = None,

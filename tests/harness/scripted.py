@@ -6,6 +6,7 @@ A produce is stored as a broker would: in order per producer and epoch, a repeat
 from __future__ import annotations
 
 import asyncio
+import ssl
 import struct
 from collections import Counter
 from collections.abc import Callable
@@ -51,9 +52,9 @@ class ScriptedNode:
         self._server: asyncio.Server | None = None
         self._serving: dict[asyncio.Task[None], None] = {}
 
-    async def start(self) -> None:
+    async def start(self, tls: ssl.SSLContext | None = None) -> None:
         """On another port each time."""
-        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
+        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=tls)
         self.port = self._server.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:

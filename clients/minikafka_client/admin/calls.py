@@ -8,6 +8,7 @@ from typing import TypeVar
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.types import Message
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.versions import Request
 from minikafka_client.errors import BrokerError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import GroupCoordinator
@@ -26,7 +27,7 @@ class AdminCalls:
 
     async def _ask(
         self,
-        request: Message,
+        request: Request,
         response: type[R],
         read: Callable[[R], T],
         deadline: float,
@@ -36,14 +37,29 @@ class AdminCalls:
     ) -> T:
         """What `read` makes of the answer of `node`, a partition's leader, or any broker.
 
-        Asks again after retriable errors, also those that `read` raises.
+        Asks again after retriable errors, also those that `read` raises. With ZooKeeper a broker
+        does not forward requests to the controller: after NOT_CONTROLLER that is asked itself.
         """
+        needs_controller = False
 
         async def attempt() -> T:
+            nonlocal needs_controller
             target = node if leader_of is None else await self._leader(leader_of, deadline)
-            return read(await self._cluster.ask(target, request, response, deadline))
+            if target is None and needs_controller:
+                target = await self._controller(deadline)
+            answer = await self._cluster.ask(target, request, response, deadline)
+            try:
+                return read(answer)
+            except BrokerError as error:
+                needs_controller |= error.code is ErrorCode.NOT_CONTROLLER
+                raise
 
         return await self._cluster.retry(attempt, deadline)
+
+    async def _controller(self, deadline: float) -> int | None:
+        await self._cluster.refresh([], self._remaining(deadline))
+        node_id = self._cluster.controller_id
+        return node_id if node_id in self._cluster.nodes else None
 
     async def _leader(self, place: TopicPartition, deadline: float) -> int:
         topic, number = place

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from minikafka.protocol.errors import error_code
+from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.messages import (
     describe_log_dirs,
     describe_quorum,
@@ -17,6 +17,7 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.admin.types import (
     ClusterDescription,
@@ -28,6 +29,7 @@ from minikafka_client.admin.types import (
 )
 from minikafka_client.cluster import Node
 from minikafka_client.cluster.dialer import SOFTWARE
+from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import TopicPartition
 
 _METADATA_TOPIC: Final = "__cluster_metadata"
@@ -51,7 +53,13 @@ class ClusterAdmin(AdminCalls):
 
         deadline = self._deadline(timeout_ms)
         request = DescribeClusterRequest(include_fenced_brokers=include_fenced)
-        return await self._ask(request, DescribeClusterResponse, read, deadline)
+        try:
+            return await self._ask(request, DescribeClusterResponse, read, deadline)
+        except BrokerError as error:
+            if include_fenced or error.code is not ErrorCode.UNSUPPORTED_VERSION:
+                raise
+        # Before Kafka 2.8 (KIP-700).
+        return await self._ask(MetadataRequest(), MetadataResponse, _described, deadline)
 
     async def unregister_broker(self, node_id: int, *, timeout_ms: float | None = None) -> None:
         """Let the cluster forget a broker that is gone for good."""
@@ -138,18 +146,21 @@ class ClusterAdmin(AdminCalls):
     ) -> None:
         """Put features in force at other levels; level 0 takes one out."""
         deadline = self._deadline(timeout_ms)
-        request = update_features.UpdateFeaturesRequest(
-            timeout_ms=self._broker_ms(deadline),
-            feature_updates=[
-                update_features.FeatureUpdateKey(
-                    feature=name,
-                    max_version_level=level,
-                    upgrade_type=_SAFE_DOWNGRADE if downgrade else _UPGRADE,
-                )
-                for name, level in levels.items()
-            ],
-            validate_only=validate_only,
-        )
+
+        def request(version: int) -> update_features.UpdateFeaturesRequest:
+            return update_features.UpdateFeaturesRequest(
+                timeout_ms=self._broker_ms(deadline),
+                feature_updates=[
+                    update_features.FeatureUpdateKey(
+                        feature=name,
+                        max_version_level=level,
+                        allow_downgrade=downgrade and version == 0,
+                        upgrade_type=_SAFE_DOWNGRADE if downgrade and version else _UPGRADE,
+                    )
+                    for name, level in levels.items()
+                ],
+                validate_only=validate_only,
+            )
 
         def read(answer: update_features.UpdateFeaturesResponse) -> None:
             check(answer.error_code, "features", answer.error_message)
@@ -157,6 +168,11 @@ class ClusterAdmin(AdminCalls):
                 check(each.error_code, each.feature, each.error_message)
 
         await self._ask(request, update_features.UpdateFeaturesResponse, read, deadline)
+
+
+def _described(answer: MetadataResponse) -> ClusterDescription:
+    nodes = [Node(each.node_id, each.host, each.port, each.rack) for each in answer.brokers]
+    return ClusterDescription(answer.cluster_id or "", answer.controller_id, nodes)
 
 
 def _replica_sizes(

@@ -31,6 +31,7 @@ from minikafka_client.admin.types import (
     ResourceType,
     config_text,
 )
+from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import ConfigError
 
 _BROKER_RESOURCES: Final = (ResourceType.BROKER, ResourceType.BROKER_LOGGER)
@@ -54,9 +55,11 @@ class ConfigAdmin(AdminCalls):
             resource_name=str(name),
             configuration_keys=None if keys is None else list(keys),
         )
-        request = DescribeConfigsRequest(
-            resources=[resource], include_synonyms=True, include_documentation=True
-        )
+
+        def request(version: int) -> DescribeConfigsRequest:
+            return DescribeConfigsRequest(
+                resources=[resource], include_synonyms=True, include_documentation=version >= 3
+            )
 
         def read(answer: DescribeConfigsResponse) -> dict[str, ConfigEntry]:
             (result,) = answer.results
@@ -112,7 +115,12 @@ class ConfigAdmin(AdminCalls):
                 for each in answer.config_resources
             )
 
-        request = list_config_resources.ListConfigResourcesRequest(resource_types=list(kinds))
+        def request(version: int) -> list_config_resources.ListConfigResourcesRequest:
+            if version == 0 and set(kinds) != {ResourceType.CLIENT_METRICS}:
+                raise unsupported("ListConfigResources", "version 0 lists CLIENT_METRICS alone")
+            types: list[int] = list(kinds) if version else []
+            return list_config_resources.ListConfigResourcesRequest(resource_types=types)
+
         response = list_config_resources.ListConfigResourcesResponse
         return await self._ask(request, response, read, self._deadline(timeout_ms))
 

@@ -31,6 +31,7 @@ from minikafka_client.offsets import EARLIEST, LATEST, list_offsets
 
 _CONSUMER: Final = "consumer"
 _STABLE: Final = "Stable"
+_DEAD: Final = "Dead"
 
 
 class GroupListing(NamedTuple):
@@ -115,6 +116,8 @@ class GroupAdmin(AdminCalls):
             timeout_ms,
         )
         (group,) = answer.groups
+        if group.group_state == _DEAD:  # what brokers before Kafka 4.0 say instead (KIP-1043)
+            raise BrokerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {group_id}")
         # Other protocols, such as Kafka Connect's, assign other things than partitions.
         has_assignments = (group.group_state, group.protocol_type) == (_STABLE, _CONSUMER)
         return GroupDescription(

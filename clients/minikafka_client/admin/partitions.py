@@ -99,12 +99,15 @@ class PartitionAdmin(AdminCalls):
 
         def read(answer: elect_leaders.ElectLeadersResponse) -> dict[TopicPartition, ErrorCode]:
             check(answer.error_code, "ElectLeaders")
-            return {
+            failed = {
                 TopicPartition(topic.topic, each.partition_id): error_code(each.error_code)
                 for topic in answer.replica_election_results
                 for each in topic.partition_result
                 if each.error_code not in _NO_ELECTION
             }
+            if ErrorCode.NOT_CONTROLLER in failed.values():
+                check(ErrorCode.NOT_CONTROLLER, "ElectLeaders")
+            return failed
 
         return await self._ask(request, elect_leaders.ElectLeadersResponse, read, deadline)
 

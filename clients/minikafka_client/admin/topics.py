@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+from typing import Final
+
+from minikafka.channel.errors import UnsupportedApi
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_partitions import (
     CreatePartitionsRequest,
@@ -20,17 +25,31 @@ from minikafka.protocol.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
+from minikafka.protocol.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResponse,
+)
+from minikafka.protocol.types import ZERO_UUID
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.admin.types import (
     CreatedTopic,
     NewTopic,
+    ResourceType,
     TopicDescription,
     config_text,
 )
 from minikafka_client.cluster import TopicInfo
+from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import BrokerError, ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import EARLIEST, list_offsets
+
+_DEFAULTS_SINCE: Final = 4
+_DEFAULTS: Final = {
+    "partitions": "num.partitions",
+    "replication_factor": "default.replication.factor",
+}
 
 
 class TopicAdmin(AdminCalls):
@@ -51,6 +70,8 @@ class TopicAdmin(AdminCalls):
         if not isinstance(topic, NewTopic):
             raise ConfigError(f"create_topic takes one NewTopic(name, partitions), not {topic!r}")
         deadline = self._deadline(timeout_ms)
+        if -1 in (topic.partitions, topic.replication_factor) and not topic.assignments:
+            topic = await self._cluster.retry(partial(self._completed, topic, deadline), deadline)
         assignments = [
             CreatableReplicaAssignment(partition_index=number, broker_ids=list(replicas))
             for number, replicas in (topic.assignments or {}).items()
@@ -80,23 +101,52 @@ class TopicAdmin(AdminCalls):
         except BrokerError as error:
             if not (if_not_exists and error.code == ErrorCode.TOPIC_ALREADY_EXISTS):
                 raise
-            info = await self._until_led(topic.name, deadline)
-            replicas = info.partitions[0].replicas
-            return CreatedTopic(info.name, info.topic_id, len(info.partitions), len(replicas))
-        if not validate_only:
-            await self._until_led(topic.name, deadline)
-        return created
+            return _as_created(await self._until_led(topic.name, deadline))
+        if validate_only:
+            return created
+        info = await self._until_led(topic.name, deadline)
+        return _as_created(info) if created.topic_id == ZERO_UUID else created  # before Kafka 2.8
+
+    async def _completed(self, topic: NewTopic, deadline: float) -> NewTopic:
+        """With the broker's defaults for -1, if it is too old to put them in itself (KIP-464)."""
+        cluster = self._cluster
+        channel = await cluster.channel(None, self._remaining(deadline))
+        try:
+            if channel.version_of(ApiKey.CREATE_TOPICS) >= _DEFAULTS_SINCE:
+                return topic
+        except UnsupportedApi as error:
+            raise unsupported("CreateTopics", str(error)) from None
+        await cluster.refresh([], self._remaining(deadline))
+        node = next(iter(cluster.nodes))
+        resource = DescribeConfigsResource(
+            resource_type=ResourceType.BROKER,
+            resource_name=str(node),
+            configuration_keys=list(_DEFAULTS.values()),
+        )
+        request = DescribeConfigsRequest(resources=[resource])
+        (result,) = (await cluster.ask(node, request, DescribeConfigsResponse, deadline)).results
+        values = {each.name: each.value for each in result.configs}
+        if not all(map(values.get, _DEFAULTS.values())):
+            what = "it does not tell its defaults: give partitions and replication_factor"
+            raise unsupported("CreateTopics", what)
+        partitions, factor = (
+            int(values[key] or 0) if getattr(topic, field) == -1 else getattr(topic, field)
+            for field, key in _DEFAULTS.items()
+        )
+        return topic._replace(partitions=partitions, replication_factor=factor)
 
     async def delete_topic(
         self, name: str, *, if_exists: bool = False, timeout_ms: float | None = None
     ) -> None:
         """Delete a topic and its records; with `if_exists` a missing one is no error."""
         deadline = self._deadline(timeout_ms)
-        request = DeleteTopicsRequest(
-            topics=[DeleteTopicState(name=name)],
-            topic_names=[name],
-            timeout_ms=self._broker_ms(deadline),
-        )
+
+        def request(version: int) -> DeleteTopicsRequest:
+            return DeleteTopicsRequest(
+                topics=[DeleteTopicState(name=name)] if version >= 6 else [],
+                topic_names=[name],
+                timeout_ms=self._broker_ms(deadline),
+            )
 
         def existed(answer: DeleteTopicsResponse) -> bool:
             (gone,) = answer.responses
@@ -162,3 +212,8 @@ class TopicAdmin(AdminCalls):
         places = {TopicPartition(name, number): EARLIEST for number in info.partitions}
         await list_offsets(self._cluster, places, deadline)
         return info
+
+
+def _as_created(info: TopicInfo) -> CreatedTopic:
+    replicas = info.partitions[0].replicas
+    return CreatedTopic(info.name, info.topic_id, len(info.partitions), len(replicas))

@@ -1,17 +1,23 @@
-"""A channel with what only clients need: metrics, notice of a silent broker."""
+"""A channel with what only clients need: metrics, notice of a silent broker, throttling, and an
+end when it is not used.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 from minikafka.channel.channel import Channel, Deliver
 from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.types import Buffer
+from minikafka.protocol.types import Buffer, Message
+from minikafka_client.cluster.idleness import IdleTimer, keep_alive
+from minikafka_client.cluster.throttle import Throttle
 from minikafka_client.observability.metrics import Metrics
+
+R = TypeVar("R", bound=Message)
 
 _STALLED_AFTER_S: Final = 0.7
 """Longer than a fetch waits by default."""
@@ -26,15 +32,22 @@ class Traffic:
         self.requests = metrics.counter("request-total")
         self.outgoing_bytes = metrics.counter("outgoing-byte-total")
         self.incoming_bytes = metrics.counter("incoming-byte-total")
+        self.throttle_time_ms = metrics.counter("throttle-time-total")
         self.latency = metrics.latency("request-latency")
 
 
 class ClientChannel(SaslChannel):
-    """Calls `on_stall` while a response is overdue."""
+    """Calls `on_stall` while a response is overdue.
+
+    A broker reads nothing from a connection for the `throttle_time_ms` that it has last named
+    (KIP-219). That time counts against no request, and callers send none during `throttle`.
+    """
 
     def __init__(self, address: tuple[str, int], client_id: str | None, traffic: Traffic) -> None:
         super().__init__(address, client_id)
         self.on_stall: Callable[[ClientChannel], None] | None = None
+        self.throttle = Throttle()
+        self._idle = IdleTimer()
         self._traffic = traffic
         self._stall_timer: asyncio.TimerHandle | None = None
 
@@ -42,6 +55,45 @@ class ClientChannel(SaslChannel):
     def awaits_only_lookups(self) -> bool:
         """Whether any other broker could answer all that is in flight."""
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
+
+    def guard_idleness(self, max_idle_s: float, *, keepalive: bool) -> None:
+        """Close after `max_idle_s` without traffic, if that is positive, and without `on_close`."""
+
+        def close_if_unused() -> None:
+            transport = self._transport
+            if not (self.in_flight or transport.is_closing() or transport.get_write_buffer_size()):
+                self.on_close = None
+                self.close("idle for connections_max_idle_ms")
+
+        if keepalive:
+            keep_alive(self._transport)
+        if max_idle_s > 0 and self.closed is None:
+            self._idle.watch(max_idle_s, close_if_unused)
+
+    def note_throttle(self, throttle_time_ms: int) -> None:
+        """A response has named this time."""
+        if throttle_time_ms > 0:
+            added_s = self.throttle.extend(throttle_time_ms)
+            self._traffic.throttle_time_ms.value += round(added_s * 1000)
+            for request in self._in_flight:
+                request.deadline += added_s
+
+    def call_encoded(
+        self,
+        api_key: int,
+        version: int,
+        body: Sequence[Buffer],
+        read: Callable[[Buffer, int], tuple[R, int]],
+        timeout_s: float,
+    ) -> asyncio.Future[R]:
+        """As `Channel.call_encoded`; notes the response's throttle time."""
+
+        def read_throttle(frame: Buffer, position: int) -> tuple[R, int]:
+            decoded = read(frame, position)
+            self.note_throttle(getattr(decoded[0], "throttle_time_ms", 0))
+            return decoded
+
+        return super().call_encoded(api_key, version, body, read_throttle, timeout_s)
 
     def submit(
         self,
@@ -52,6 +104,9 @@ class ClientChannel(SaslChannel):
         deliver: Deliver | None,
     ) -> None:
         """As `Channel.submit`."""
+        self._idle.used_at = now = self._loop.time()
+        if self.throttle.until > now:
+            timeout_s += self.throttle.until - now
         if self.on_session_end and self._hold(api_key, version, body, timeout_s, deliver):
             return
         Channel.submit(self, api_key, version, body, timeout_s, deliver)
@@ -63,15 +118,17 @@ class ClientChannel(SaslChannel):
     def frame_received(self, frame: Buffer) -> None:
         """As `Channel.frame_received`."""
         self._traffic.incoming_bytes.value += len(frame)
+        self._idle.used_at = now = self._loop.time()
         if self._in_flight and (oldest := self._in_flight[0]).api_key not in _LONG_POLLS:
-            self._traffic.latency.record(self._loop.time() - oldest.sent_at)
+            self._traffic.latency.record(now - oldest.sent_at)
         Channel.frame_received(self, frame)
 
     def _check_stall(self) -> None:
         self._stall_timer = None
         if not self._in_flight or self.on_stall is None:
             return
-        due_in_s = self._in_flight[0].sent_at + _STALLED_AFTER_S - self._loop.time()
+        readable_at = max(self._in_flight[0].sent_at, self.throttle.until)
+        due_in_s = readable_at + _STALLED_AFTER_S - self._loop.time()
         if due_in_s < 0.002:  # loops fire timers a little early
             self.on_stall(self)
             due_in_s = _STALLED_AFTER_S
@@ -81,4 +138,6 @@ class ClientChannel(SaslChannel):
     def _end(self, reason: ChannelError) -> None:
         if self._stall_timer is not None:
             self._stall_timer.cancel()
+        self._idle.stop()
+        self.throttle.end()
         super()._end(reason)

@@ -7,17 +7,25 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
 from minikafka.channel.backoff import Backoff
-from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectionLost, RequestTimedOut, UnsupportedApi
-from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.errors import ErrorCode, UnencodableMessage, UnsupportedVersion
 from minikafka.protocol.types import Message
 from minikafka.runtime.entropy import random_source
+from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.connections import Connections
 from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.metadata import Metadata, TopicChange, TopicInfo
 from minikafka_client.cluster.updater import MetadataUpdater, Watcher
+from minikafka_client.cluster.versions import Request, unsupported
 from minikafka_client.config import ClientConfig
-from minikafka_client.errors import BrokerError, ClientError, Closed, NotConnected, Timeout
+from minikafka_client.errors import (
+    BrokerError,
+    ClientError,
+    Closed,
+    ConfigError,
+    NotConnected,
+    Timeout,
+)
 from minikafka_client.observability.metrics import Metrics
 
 R = TypeVar("R", bound=Message)
@@ -75,7 +83,7 @@ class Cluster:
     async def ask(
         self,
         node_id: int | None,
-        request: Message,
+        request: Request,
         response: type[R],
         deadline: float,
         *,
@@ -85,20 +93,29 @@ class Cluster:
         """Send one request to a broker (None: any), without retries.
 
         After `patience_s` without a response the connection is closed, by default after the request
-        timeout of the config. Raises NotConnected, Timeout, BrokerError(UNSUPPORTED_VERSION).
+        timeout of the config. Raises NotConnected, Timeout, BrokerError(UNSUPPORTED_VERSION), and
+        ConfigError for a value that the protocol cannot carry.
         """
         channel = await self.channel(node_id, self.remaining(deadline))
         remaining = self.remaining(deadline)
-        answer_within = min(patience_s or self.config.request_timeout_s, remaining)
+        api = response.__name__.removesuffix("Response")
         try:
+            version = channel.version_of(response.api_key, at_most)
+            message = request if isinstance(request, Message) else request(version)
             async with asyncio.timeout(remaining):
-                return await channel.call(request, response, answer_within, at_most=at_most)
+                await channel.throttle.wait()
+                within_s = min(patience_s or self.config.request_timeout_s, remaining)
+                return await channel.call_version(message, response, version, within_s)
         except (TimeoutError, RequestTimedOut) as error:
             host, port = channel.address
-            text = f"{type(request).__name__}: no answer in time from {host}:{port}"
+            text = f"{api}Request: no answer in time from {host}:{port}"
             raise Timeout(self.explain(text)) from error
         except UnsupportedApi as error:
-            raise BrokerError(ErrorCode.UNSUPPORTED_VERSION, message=str(error)) from None
+            raise BrokerError(ErrorCode.UNSUPPORTED_VERSION, api, str(error)) from None
+        except UnsupportedVersion as error:
+            raise unsupported(api, str(error)) from None
+        except UnencodableMessage as error:
+            raise ConfigError(f"an argument does not fit the protocol: {error}") from None
         except ChannelError as error:
             # A SASL listener answers ApiVersions and hangs up on the first other request.
             is_first = isinstance(error, ConnectionLost) and not self.nodes
@@ -106,7 +123,7 @@ class Cluster:
             needs_hint = is_first and self.config.security.sasl is None
             raise NotConnected(f"{error}{hint if needs_hint else ''}") from error
 
-    async def channel(self, node_id: int | None, timeout_s: float) -> Channel:
+    async def channel(self, node_id: int | None, timeout_s: float) -> ClientChannel:
         """An open channel to a broker (None: any). Raises NotConnected, Timeout."""
         if node_id is not None and (channel := self.connected(node_id)) is not None:
             return channel
@@ -116,7 +133,7 @@ class Cluster:
         except TimeoutError:
             raise Timeout(self.explain("no connection in time")) from None
 
-    def open_soon(self, node_id: int) -> asyncio.Task[Channel]:
+    def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
         """The task that connects to a broker, shared by all callers."""
         return self._connections.open_soon(node_id)
 
@@ -173,8 +190,9 @@ class Cluster:
             await self.pause(backoff, deadline, reason)
 
     def explain(self, text: str, topics: Iterable[str] = ()) -> str:
-        """`text`, followed by the brokers that are not reached and the problems of these topics."""
-        reasons = [*self._connections.reachability.reasons(), *map(self._metadata.problem, topics)]
+        """`text`, the brokers that are not reached or that throttle, and these topics' problems."""
+        brokers = [*self._connections.reachability.reasons(), *self._connections.throttles()]
+        reasons = [*brokers, *map(self._metadata.problem, topics)]
         return "; ".join([text, *(each for each in reasons if each and each not in text)])
 
     # --- metadata
@@ -225,6 +243,11 @@ class Cluster:
     def refresh_soon(self) -> None:
         """Refresh the watched topics in the background; calls in quick succession count once."""
         self._updater.refresh_soon()
+
+    @property
+    def controller_id(self) -> int:
+        """The broker that takes requests for the controller, -1 if unknown."""
+        return self._metadata.controller_id
 
     def leader(self, topic: str, partition: int) -> int:
         """The leader's node id, -1 if unknown."""

@@ -14,7 +14,6 @@ from random import Random
 from typing import Final
 
 from minikafka.channel.backoff import Backoff
-from minikafka.channel.channel import Channel
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.dialer import Dialer
 from minikafka_client.cluster.lifetime import Lifetime, shared_result
@@ -57,32 +56,42 @@ class Connections:
         self._random = random
         self._dialer = Dialer(config, lifetime, self.reachability, metrics)
         self._bootstrap = list(config.bootstrap)
-        self._channels: dict[int, Channel] = {}
-        self._opening: dict[int, asyncio.Task[Channel]] = {}
+        self._channels: dict[int, ClientChannel] = {}
+        self._opening: dict[int, asyncio.Task[ClientChannel]] = {}
         self._backoffs: dict[int, tuple[Backoff, float]] = {}
         self._loop = asyncio.get_running_loop()
         metrics.gauge(
             "connection-count", lambda: sum(each.closed is None for each in self._channels.values())
         )
 
-    def connected(self, node_id: int) -> Channel | None:
+    def connected(self, node_id: int) -> ClientChannel | None:
         """The open channel to a broker, None if there is none."""
         channel = self._channels.get(node_id)
         return channel if channel is not None and channel.closed is None else None
 
-    async def channel(self, node_id: int | None) -> Channel:
+    async def channel(self, node_id: int | None) -> ClientChannel:
         """An open channel to a broker (None: any). Raises NotConnected, AuthenticationError."""
         if node_id is None:
             return self._least_loaded() or await shared_result(self.open_soon(_ANY))
         return self.connected(node_id) or await shared_result(self.open_soon(node_id))
 
-    def open_soon(self, node_id: int) -> asyncio.Task[Channel]:
+    def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
         """The task that connects to a broker, shared by all callers. Raises Closed."""
         task = self._opening.get(node_id)
         if task is None or task.done():
             opening = self._open_any() if node_id == _ANY else self._open(node_id)
             task = self._opening[node_id] = self._lifetime.spawn(opening, f"connect to {node_id}")
         return task
+
+    def throttles(self) -> list[str]:
+        """A sentence for each broker that holds this client back now."""
+        now = self._loop.time()
+        return [
+            f"{each.address[0]}:{each.address[1]} throttles this client for another "
+            f"{each.throttle.until - now:.1f} s because of a quota"
+            for each in self._channels.values()
+            if each.throttle.until > now
+        ]
 
     def drop_outdated(self) -> None:
         """Close the channels to brokers that have left the cluster or have another address."""
@@ -106,24 +115,24 @@ class Connections:
         for channel in list(self._channels.values()):
             channel.close()
 
-    def _by_load(self) -> list[Channel]:
+    def _by_load(self) -> list[ClientChannel]:
         usable = [
             channel
             for node_id in (*self._nodes, _ANY)
             if (channel := self.connected(node_id)) is not None
             and not self.reachability.is_down(channel.address)
         ]
-        return sorted(usable, key=lambda channel: channel.in_flight)
+        return sorted(usable, key=lambda channel: (channel.throttle.until, channel.in_flight))
 
-    def _least_loaded(self) -> Channel | None:
+    def _least_loaded(self) -> ClientChannel | None:
         """A broker responds in order, so a request must not queue behind a fetch or a produce."""
         usable = self._by_load()
-        if usable and not usable[0].in_flight:
+        if usable and not (usable[0].in_flight or usable[0].throttle.until):
             return usable[0]
         spare = self.connected(_ANY)
         return spare if spare in usable else None
 
-    async def _open(self, key: int) -> Channel:
+    async def _open(self, key: int) -> ClientChannel:
         config = self._config
         first = Backoff(self._random, config.reconnect_backoff_ms, config.reconnect_backoff_max_ms)
         backoff, not_before = self._backoffs.get(key, (first, 0.0))
@@ -141,12 +150,12 @@ class Connections:
         self._backoffs.pop(key, None)
         return self._adopt(key, channel)
 
-    async def _open_any(self) -> Channel:
+    async def _open_any(self) -> ClientChannel:
         connected = [channel.address for channel in self._by_load()]
         known = [(node.host, node.port) for node in self._nodes.values()]
         addresses = dict.fromkeys((*connected, *self._bootstrap, *known))
         untried = sorted(addresses, key=self.reachability.is_down)
-        winner: asyncio.Future[Channel] = self._loop.create_future()
+        winner: asyncio.Future[ClientChannel] = self._loop.create_future()
         attempts: list[asyncio.Task[None]] = []
         while not winner.done():
             if untried:
@@ -159,7 +168,7 @@ class Connections:
             await asyncio.wait(pending, timeout=patience_s, return_when=asyncio.FIRST_COMPLETED)
         return winner.result()
 
-    async def _race(self, address: Address, winner: asyncio.Future[Channel]) -> None:
+    async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:
         """A loser runs to its end, so that the log tells the truth about its address."""
         channel = await self._dial(address)
         if winner.done():
@@ -167,7 +176,7 @@ class Connections:
         else:
             winner.set_result(self._adopt(_ANY, channel))
 
-    def _adopt(self, key: int, channel: Channel) -> Channel:
+    def _adopt(self, key: int, channel: ClientChannel) -> ClientChannel:
         replaced = self._channels.get(key)
         self._channels[key] = channel
         channel.on_close = lambda _: self.on_lost()
@@ -175,7 +184,7 @@ class Connections:
             replaced.close("no answer")
         return channel
 
-    async def _dial(self, address: Address) -> Channel:
+    async def _dial(self, address: Address) -> ClientChannel:
         label = f"{address[0]}:{address[1]}"
         for node in self._nodes.values():
             if (node.host, node.port) == address:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
+import socket
 from functools import partial
+from ipaddress import ip_address
 from typing import Final
 
 from minikafka import __version__
 from minikafka.channel.connector import connect
-from minikafka.channel.errors import ChannelError
+from minikafka.channel.errors import ConnectFailed
 from minikafka_client.cluster.client_channel import ClientChannel, Traffic
 from minikafka_client.cluster.lifetime import Lifetime
 from minikafka_client.cluster.reachability import Address, Reachability
@@ -22,6 +25,8 @@ logger = logging.getLogger("minikafka_client")
 
 SOFTWARE: Final = ("minikafka-client", __version__)
 _PROBE_INTERVAL_S: Final = 10.0
+_MIN_SHARE_S: Final = 2.0
+"""However many addresses a host has, the first ones get time for a TLS handshake."""
 
 
 class Dialer:
@@ -35,6 +40,7 @@ class Dialer:
         self._reachability = reachability
         self._authenticator = config.security.authenticator()
         self._probed: set[Address] = set()
+        self._last_ips: dict[Address, str] = {}
         self._traffic = Traffic(metrics)
         self._created = metrics.counter("connection-creation-total")
         self._failed = metrics.counter("connection-error-total")
@@ -56,16 +62,34 @@ class Dialer:
             raise type(error)(f"{label}: {error}") from error.__cause__
         self._reachability.reached(address)
         self._created.value += 1
+        max_idle_s = (self._config.connections_max_idle_ms or 0) / 1000
+        channel.guard_idleness(max_idle_s, keepalive=self._config.socket_keepalive_enable)
         return channel
 
     async def _connect(self, address: Address) -> ClientChannel:
-        config = self._config
+        """Try the host's addresses in turn, each for a share of the time (KIP-302)."""
+        config, tls, now = self._config, self._config.security.tls, asyncio.get_running_loop().time
         new_channel = partial(ClientChannel, address, config.client_id, self._traffic)
-        tls = config.security.tls
-        try:
-            return await connect(new_channel, address, config.connect_timeout_s, SOFTWARE, tls)
-        except ChannelError as error:
-            raise diagnose(error, address, uses_tls=tls is not None) from error
+        deadline = now() + config.connect_timeout_s
+        ips = sorted(
+            await _resolve(address, deadline), key=lambda ip: ip != self._last_ips.get(address)
+        )
+        failures: list[ConnectFailed] = []
+        for index, ip in enumerate(ips):
+            left_s = deadline - now()
+            share_s = round(max(left_s / (len(ips) - index), min(left_s / 2, _MIN_SHARE_S), 0), 2)
+            try:
+                channel = await connect(new_channel, address, share_s, SOFTWARE, tls, ip=ip)
+            except ConnectFailed as error:
+                failures.append(error)
+            else:
+                self._last_ips[address] = ip
+                return channel
+        # An address where something listens tells more than one that refuses.
+        failures.sort(key=lambda error: error.refused)
+        reasons = {diagnose(each, address, uses_tls=tls is not None): each for each in failures}
+        reason = min(reasons, key=lambda each: each.retriable)
+        raise reason from reasons[reason]
 
     async def _authenticate(self, channel: ClientChannel, busy_s: float = 0) -> None:
         if self._authenticator is None:
@@ -109,3 +133,19 @@ class Dialer:
             self._reachability.reached(address)
         await asyncio.sleep(_PROBE_INTERVAL_S)
         self._probed.discard(address)
+
+
+async def _resolve(address: Address, deadline: float) -> list[str]:
+    """The IP addresses of a host, looked up anew each time. Raises NotConnected."""
+    with contextlib.suppress(ValueError):
+        ip_address(address[0])
+        return [address[0]]
+    try:
+        async with asyncio.timeout_at(deadline):
+            found = await asyncio.get_running_loop().getaddrinfo(*address, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as error:
+        reason = getattr(error, "strerror", None) or str(error) or "no answer"
+        raise NotConnected(f"the host name cannot be resolved ({reason})") from error
+    # The fourth part of an IPv6 address is the interface of a link-local one.
+    ips = (f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found)
+    return list(dict.fromkeys(ips))

@@ -74,6 +74,7 @@ class Metadata:
         self.nodes: dict[int, Node] = {}
         self.topics: dict[str, TopicInfo] = {}
         self.cluster_id: str | None = None
+        self.controller_id = -1
         self.disputed_since: dict[tuple[str, int], float] = {}
         self._early_epochs: dict[tuple[str, int], int] = {}  # noted before the partition was known
         self._denied_epochs: dict[tuple[str, int], int] = {}
@@ -104,19 +105,21 @@ class Metadata:
         """A record or a committed offset has this leader epoch.
 
         If it is newer than the known one, the known leader may lack records without their being
-        lost. The leader is then unknown until newer metadata arrives.
+        lost. The leader is then unknown until newer metadata arrives, if that has epochs.
         """
         known = self.partition(topic, partition)
         if known is None:
             self._early_epochs[topic, partition] = epoch
-        elif known.leader_epoch < epoch and self._denied_epochs.get((topic, partition)) != epoch:
+        elif (
+            0 <= known.leader_epoch < epoch and self._denied_epochs.get((topic, partition)) != epoch
+        ):
             self.topics[topic].partitions[partition] = known._replace(leader=-1, leader_epoch=epoch)
 
     def update(
         self, response: MetadataResponse, now: float, *, all_topics: bool = False
     ) -> list[TopicChange]:
         """Merge a response; with `all_topics`, the topics that it lacks are deleted."""
-        self.cluster_id = response.cluster_id
+        self.cluster_id, self.controller_id = response.cluster_id, response.controller_id
         self.nodes.clear()
         for broker in response.brokers:
             self.nodes[broker.node_id] = Node(broker.node_id, broker.host, broker.port, broker.rack)

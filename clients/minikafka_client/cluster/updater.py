@@ -21,6 +21,7 @@ from minikafka.protocol.messages.metadata import (
 from minikafka_client.cluster.connections import Connections
 from minikafka_client.cluster.lifetime import Lifetime, shared_result
 from minikafka_client.cluster.metadata import PROPAGATION_S, Metadata, TopicChange
+from minikafka_client.cluster.versions import Request
 from minikafka_client.config import ClientConfig
 from minikafka_client.errors import BrokerError, ClientError, NotConnected
 
@@ -29,11 +30,11 @@ logger = logging.getLogger("minikafka_client")
 _ALL_TOPICS_MAX_AGE_S: Final = 5.0
 """Nothing but a refresh shows a new topic that matches a pattern."""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
+_RELIABLE_EPOCHS_SINCE: Final = 9
+"""Before Kafka 2.4 brokers report outdated leader epochs during a reassignment (KAFKA-9212)."""
 
 Topics = frozenset[str] | None
-Ask = Callable[
-    [int | None, MetadataRequest, type[MetadataResponse], float], Awaitable[MetadataResponse]
-]
+Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[MetadataResponse]]
 
 
 class Watcher(NamedTuple):
@@ -110,8 +111,17 @@ class MetadataUpdater:
         self, node_id: int | None, topics: Topics, deadline: float, *, create: bool = False
     ) -> None:
         asked = None if topics is None else [MetadataRequestTopic(name=t) for t in sorted(topics)]
-        request = MetadataRequest(topics=asked, allow_auto_topic_creation=create)
+        has_epochs = True
+
+        def request(version: int) -> MetadataRequest:
+            nonlocal has_epochs
+            has_epochs = version >= _RELIABLE_EPOCHS_SINCE
+            return MetadataRequest(topics=asked, allow_auto_topic_creation=create)
+
         response = await self._ask(node_id, request, MetadataResponse, deadline)
+        for topic in () if has_epochs else response.topics:
+            for partition in topic.partitions:
+                partition.leader_epoch = -1
         if response.error_code not in (ErrorCode.NONE, ErrorCode.REBOOTSTRAP_REQUIRED):
             raise BrokerError(response.error_code, "Metadata")
         if response.error_code or not response.brokers:  # KIP-1102

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -35,6 +36,7 @@ logger = logging.getLogger(__name__)
 _BY_NAME: Final = 12
 _BY_TOPIC_ID: Final = 13
 """With topic ids a broker refuses an offset of a deleted topic of the same name (KIP-516)."""
+_DIVERGENCE_SINCE: Final = 12
 _LOOK_EVERY_S: Final = 1.0
 """A leader can change without any response, when the old one hangs."""
 
@@ -105,6 +107,9 @@ class Fetcher:
         self, scope: Scope, node_id: int, states: list[PartitionState], now: float
     ) -> float:
         """Fetch what has room in its buffer, unless it is too early. Returns when to look again."""
+        channel = self._cluster.connected(node_id)
+        if channel is not None and channel.throttle.until > now:
+            return channel.throttle.until
         wait_ms, limit = self._settings.max_wait_ms, self._settings.refill_below_bytes
         wanted = [state for state in states if state.buffered_bytes < limit]
         if wanted and len(wanted) < len(states):
@@ -157,7 +162,7 @@ class Fetcher:
         try:
             response = await cluster.ask(
                 node_id,
-                request,
+                partial(_in_version, request),
                 FetchResponse,
                 cluster.deadline(timeout_s),
                 at_most=_BY_NAME if ZERO_UUID in names else _BY_TOPIC_ID,
@@ -243,6 +248,14 @@ class Fetcher:
         state.retry_at = self._now() + state.retry_delay_s
         self._nearest.forget(state.place)
         self._cluster.refresh_soon()
+
+
+def _in_version(request: FetchRequest, version: int) -> FetchRequest:
+    """An older broker cannot be asked whether its log has diverged."""
+    for topic in request.topics if version < _DIVERGENCE_SINCE else ():
+        for partition in topic.partitions:
+            partition.last_fetched_epoch = UNKNOWN
+    return request
 
 
 def _where(state: PartitionState) -> str:

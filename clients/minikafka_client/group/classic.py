@@ -86,7 +86,12 @@ class ClassicMembership(Membership):
         if not coordinator.member_id or self._settings.instance_id is not None:
             return
         member = MemberIdentity(member_id=coordinator.member_id, reason="the consumer is closed")
-        request = LeaveGroupRequest(group_id=coordinator.group_id, members=[member])
+
+        def request(version: int) -> LeaveGroupRequest:
+            if version < 3:
+                return LeaveGroupRequest(group_id=coordinator.group_id, member_id=member.member_id)
+            return LeaveGroupRequest(group_id=coordinator.group_id, members=[member])
+
         answer = await coordinator.ask(request, LeaveGroupResponse, deadline, 5)
         coordinator.check(answer.error_code)
 

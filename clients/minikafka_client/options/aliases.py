@@ -20,6 +20,8 @@ RENAMED: Final[Mapping[str, str]] = {
     "ssl_context": "ssl",
     "ssl_ca_location": "ssl_cafile",
     "ssl_truststore_location": "ssl_cafile",
+    "ssl_ca_pem": "ssl_cadata",
+    "ssl_truststore_certificates": "ssl_cadata",
     "ssl_certificate_location": "ssl_certfile",
     "ssl_keystore_location": "ssl_certfile",
     "ssl_key_location": "ssl_keyfile",
@@ -32,6 +34,8 @@ RENAMED: Final[Mapping[str, str]] = {
     "batch_size": "batch_bytes",
     "max_batch_size": "batch_bytes",
     "buffer_memory": "buffer_bytes",
+    "max_request_size": "max_request_bytes",
+    "message_max_bytes": "max_request_bytes",
     "compression_type": "compression",
     "compression_codec": "compression",
     "queue_buffering_max_ms": "linger_ms",
@@ -72,7 +76,7 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
 _ADVICE: Final = {
     "retries message_send_max_retries": "records are retried until delivery_timeout_ms",
     "max_block_ms": "send() never blocks; await ready(timeout_ms) waits for room",
-    "max_request_size message_max_bytes batch_num_messages": "batches are limited by batch_bytes",
+    "batch_num_messages": "batches are limited by batch_bytes",
     "queue_buffering_max_messages": "the buffer is limited by buffer_bytes",
     "partitioner_class": "pass a function as partitioner",
     "on_delivery dr_cb": "await the result of send(), or use on_failure",
@@ -87,19 +91,25 @@ _ADVICE: Final = {
     "error_cb logger log_level debug": "errors are raised; the logger is minikafka_client",
     "interceptor_classes": "use tracer",
     "oauth_cb sasl_oauth_token_provider sasl_login_callback_handler_class": (
-        "pass an async function as sasl_token_provider"
+        "pass a function as sasl_token_provider"
     ),
     "sasl_kerberos_service_name sasl_kerberos_domain_name": "see sasl_mechanism; GSSAPI is not one",
     "ssl_truststore_password ssl_keystore_password": _CONVERT_TO_PEM,
-    "enable_ssl_certificate_verification ssl_ciphers ssl_crlfile ssl_ca_pem": (
-        "pass an SSLContext as ssl"
+    "ssl_certificate_pem ssl_key_pem ssl_keystore_certificate_chain ssl_keystore_key": (
+        "Python reads them from files only: use ssl_certfile and ssl_keyfile"
     ),
+    "enable_ssl_certificate_verification ssl_ciphers": "pass an SSLContext as ssl",
+    "ssl_cipher_suites ssl_crlfile ssl_crl_location": "pass an SSLContext as ssl",
     "schema_registry_url": "pass it to SchemaRegistry",
     "api_version api_version_request": "leave it out, versions are negotiated",
     "loop": "leave it out, the running loop is used",
-    "connections_max_idle_ms": "leave it out, closed connections are reopened when needed",
-    "client_dns_lookup": "leave it out, all addresses of a host are tried",
-    "send_buffer_bytes receive_buffer_bytes": "leave it out, the system sizes socket buffers",
+    "socket_options": "see socket_keepalive_enable; TCP_NODELAY is always set",
+    "socket_nagle_disable": "leave it out, TCP_NODELAY is always set",
+    "socket_connection_setup_timeout_max_ms": "connect_timeout_ms does not grow",
+    "client_dns_lookup broker_address_family": "leave it out, all addresses of a host are tried",
+    "send_buffer_bytes receive_buffer_bytes socket_send_buffer_bytes socket_receive_buffer_bytes": (
+        "leave it out, the system sizes socket buffers"
+    ),
 }
 REFUSED: Final[Mapping[str, str]] = {
     name: advice for names, advice in _ADVICE.items() for name in names.split()

@@ -70,7 +70,7 @@ def parser_of(option: str) -> Callable[[str], Any]:
     """What turns text into a value of one of this client's options."""
     if option.endswith(("_ms", "_bytes")) or option == "max_in_flight":
         return number
-    if option.startswith(("enable_", "check_", "allow_", "ssl_check_")):
+    if option.startswith(("enable_", "check_", "allow_", "ssl_check_", "socket_keepalive_")):
         return boolean
     if option == "acks":
         return lambda text: text if text == "all" else number(text)

@@ -16,6 +16,8 @@ from minikafka_client.producer.partitioner import Partitioner
 ACKS_ALL: Final = -1
 _BATCH_BYTES: Final = 64 * 1024
 _BACKLOG_BATCH_BYTES: Final = 512 * 1024
+_REQUEST_OVERHEAD_BYTES: Final = 512
+"""Room for the names in a request of one batch. The sender splits a batch that needs more."""
 _DEDUPLICATED_BATCHES: Final = 5
 """A broker recognizes a retry of only this many of a producer's latest batches."""
 
@@ -29,6 +31,7 @@ class ProducerConfig:
     linger_ms: float
     batch_bytes: int | None
     buffer_bytes: int
+    max_request_bytes: int | None
     compression: str | None
     max_in_flight: int
     delivery_timeout_ms: float
@@ -43,6 +46,8 @@ class ProducerConfig:
         at_least("linger_ms", self.linger_ms, 0)
         if self.batch_bytes is not None:
             at_least("batch_bytes", self.batch_bytes, 1)
+        if self.max_request_bytes is not None:
+            at_least("max_request_bytes", self.max_request_bytes, 1)
         at_least("buffer_bytes", self.buffer_bytes, 1)
         at_least("max_in_flight", self.max_in_flight, 1)
         at_least("delivery_timeout_ms", self.delivery_timeout_ms, 1)
@@ -74,10 +79,13 @@ class ProducerConfig:
         Small batches spread a burst over the partitions. Under a backlog the cost of each request
         matters more. Measured: bench/sdk/produce.py.
         """
-        if self.batch_bytes is not None:
-            return self.batch_bytes
-        grown = min(_BATCH_BYTES << 2 * min(batches_ahead, 2), _BACKLOG_BATCH_BYTES)
-        return max(_BATCH_BYTES, min(grown, self.buffer_bytes // 16))
+        limit = self.batch_bytes
+        if limit is None:
+            grown = min(_BATCH_BYTES << 2 * min(batches_ahead, 2), _BACKLOG_BATCH_BYTES)
+            limit = max(_BATCH_BYTES, min(grown, self.buffer_bytes // 16))
+        if self.max_request_bytes is None:
+            return limit
+        return min(limit, max(1, self.max_request_bytes - _REQUEST_OVERHEAD_BYTES))
 
     def _check_guarantees(self) -> None:
         deduplicated = self.acks == ACKS_ALL and self.max_in_flight <= _DEDUPLICATED_BATCHES

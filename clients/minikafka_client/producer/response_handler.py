@@ -30,8 +30,10 @@ logger = logging.getLogger(__name__)
 _WRITTEN: Final = (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER)
 _OUT_OF_SEQUENCE: Final = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID)
 _SIZE_SETTINGS: Final = {
-    ErrorCode.MESSAGE_TOO_LARGE: "max.message.bytes (by default the broker's message.max.bytes)",
-    ErrorCode.RECORD_LIST_TOO_LARGE: "segment.bytes",
+    ErrorCode.MESSAGE_TOO_LARGE: (
+        "the topic's max.message.bytes (by default the broker's message.max.bytes)"
+    ),
+    ErrorCode.RECORD_LIST_TOO_LARGE: "the topic's segment.bytes",
 }
 _WARN_AFTER_S: Final = 1.0
 """Retries within this time are routine, as when a leader moves."""
@@ -91,6 +93,13 @@ class ResponseHandler:
             self._refresh_metadata(queue.topic)
             self._back_off(queue, batch, error)
 
+    def handle_oversized(self, queue: PartitionQueue, batch: ProducerBatch) -> None:
+        """A request with this batch alone would exceed the producer's own limit."""
+        queue.requeue(batch)
+        if not batch.done:
+            setting = "max_request_bytes (max.request.size)"
+            self._handle_too_large(queue, batch, ErrorCode.MESSAGE_TOO_LARGE, setting)
+
     def _handle_error(
         self, queue: PartitionQueue, batch: ProducerBatch, response: PartitionProduceResponse
     ) -> None:
@@ -101,7 +110,7 @@ class ResponseHandler:
                 if not queue.has_gap:
                     self._back_off(queue, batch, error)
         elif error.code in _SIZE_SETTINGS:
-            self._handle_too_large(queue, batch, error.code)
+            self._handle_too_large(queue, batch, error.code, _SIZE_SETTINGS[error.code])
         elif error.retriable:
             if error.code.refreshes_metadata:
                 self._refresh_metadata(queue.topic)
@@ -125,7 +134,7 @@ class ResponseHandler:
             queue.not_before = now + queue.backoff.next_delay_s()
 
     def _handle_too_large(
-        self, queue: PartitionQueue, batch: ProducerBatch, code: ErrorCode
+        self, queue: PartitionQueue, batch: ProducerBatch, code: ErrorCode, setting: str
     ) -> None:
         if batch.record_count > 1:
             queue.max_batch_bytes = min(queue.max_batch_bytes, batch.size_bytes // 2)
@@ -134,7 +143,7 @@ class ResponseHandler:
         _, value = key_and_value(batch.payloads[0])
         reason = (
             f"a record of {len(value or b'')} bytes ({len(batch.encoded)} as sent) "
-            f"exceeds the topic's {_SIZE_SETTINGS[code]}: raise that, or use compression"
+            f"exceeds {setting}: raise that, or use compression"
         )
         self._incomplete.complete(batch, BrokerError(code, batch.location, reason))
 

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from minikafka.channel.channel import Channel
-from minikafka.channel.errors import ChannelError, UnsupportedApi
+from minikafka.channel.errors import ChannelError, ConnectionLost, UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decoder, encode_parts
 from minikafka.protocol.errors import ErrorCode
@@ -26,6 +26,7 @@ from minikafka.protocol.messages.produce import (
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import TRANSACTIONAL_BIT
 from minikafka_client.cluster import Cluster, TopicInfo
+from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.errors import BrokerError, ClientError, NotConnected
 from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
@@ -38,6 +39,14 @@ _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]
 """The contents of one request, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 8 << 20
+"""Without `max_request_bytes`; only a single batch may be larger."""
+_HEADER_BYTES: Final = 15
+"""The size prefix and a request's header, without the client id."""
+_REQUEST_OVERHEAD_BYTES: Final = 16
+_BATCH_OVERHEAD_BYTES: Final = 16
+"""What a request has at most besides its transactional id, batches and their topics' names."""
+_SUSPICIOUS_BYTES: Final = 1_000_000
+"""Some services close a connection that brings a request of about this size."""
 _BROKER_TIMEOUT_SHARE: Final = 0.9
 """The broker should report missing replicas before the client gives up the connection."""
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
@@ -69,6 +78,10 @@ class Sender:
         self._attributes = config.codec | (TRANSACTIONAL_BIT if config.transactional_id else 0)
         self._loop = asyncio.get_running_loop()
         self._timeout_s = cluster.config.request_timeout_s
+        self._header_bytes = _HEADER_BYTES + len((cluster.config.client_id or "").encode())
+        self._room_bytes = (config.max_request_bytes or _REQUEST_MAX_BYTES) - (
+            self._header_bytes + _REQUEST_OVERHEAD_BYTES + len(config.transactional_id or "")
+        )
         self._in_flight: defaultdict[int, int] = defaultdict(int)
         self._unconfirmed_bytes: defaultdict[int, int] = defaultdict(int)
         self._flush_count = 0
@@ -117,12 +130,13 @@ class Sender:
             leader = self._cluster.leader(queue.topic, queue.partition)
             if self._in_flight[leader] >= self._config.max_in_flight:
                 continue
-            size = sizes.get(leader, 0)
-            if size >= _REQUEST_MAX_BYTES or not self._is_ready(queue, batch, leader):
+            size = sizes.get(leader, 0) + _BATCH_OVERHEAD_BYTES + len(queue.topic)
+            is_full = leader in sizes and size + batch.size_bytes > self._room_bytes
+            if is_full or not self._is_ready(queue, batch, leader):
                 continue
-            sizes[leader] = size + batch.size_bytes
             queue.take(leader)
             batch.encoded = batch.encoded or batch.encode(self._attributes, queue.producer)
+            sizes[leader] = size + len(batch.encoded)
             requests.setdefault(leader, {})[queue.topic, queue.partition] = (queue, batch)
             del self.queues[queue]
             if queue.unsent or queue.retries:
@@ -143,8 +157,10 @@ class Sender:
             self._drain_at(due)
         elif leader < 0:
             self._refresh_soon(queue.topic)
-        elif self._cluster.connected(leader) is None:
+        elif (channel := self._cluster.connected(leader)) is None:
             self._connect(leader)
+        elif channel.throttle.until and channel.throttle.until > self._loop.time():
+            self._drain_at(channel.throttle.until)
         else:
             return self._admission.admit(queue, self.drain)
         return False
@@ -172,9 +188,13 @@ class Sender:
             self._unanswered(batches, BrokerError(ErrorCode.UNSUPPORTED_VERSION, "", str(error)))
             return
         body = encode_parts(self._request(batches), version)
+        limit = self._config.max_request_bytes
+        if limit is not None and self._header_bytes + sum(map(len, body)) > limit:
+            self._send_apart(leader, batches)
+            return
         if self._config.acks:
             self._in_flight[leader] += 1
-            deliver = partial(self._on_response, leader, version, batches)
+            deliver = partial(self._on_response, channel, leader, version, batches)
             channel.submit(ApiKey.PRODUCE, version, body, self._timeout_s, deliver)
             return
         channel.submit(ApiKey.PRODUCE, version, body, self._timeout_s, None)
@@ -183,6 +203,15 @@ class Sender:
             self._responses.acknowledge(queue, batch)
         if self._unconfirmed_bytes[leader] >= _UNCONFIRMED_MAX_BYTES:
             self._confirm(leader, channel)
+
+    def _send_apart(self, leader: int, batches: _Batches) -> None:
+        """The request is too large: a record is, or compression has made a batch larger."""
+        for place, (queue, batch) in batches.items():
+            if len(batches) > 1:
+                self._send(leader, {place: (queue, batch)})
+            else:
+                self._responses.handle_oversized(queue, batch)
+                self.queues[queue] = None
 
     def _request(self, batches: _Batches) -> ProduceRequest:
         topics: dict[str, TopicProduceData] = {}
@@ -200,6 +229,7 @@ class Sender:
 
     def _on_response(
         self,
+        channel: ClientChannel,
         leader: int,
         version: int,
         batches: _Batches,
@@ -208,7 +238,10 @@ class Sender:
         failure: ChannelError | None,
     ) -> None:
         if frame is not None:
-            for topic in decoder(ProduceResponse, version)(frame, position)[0].responses:
+            answer = decoder(ProduceResponse, version)(frame, position)[0]
+            if answer.throttle_time_ms:
+                channel.note_throttle(answer.throttle_time_ms)
+            for topic in answer.responses:
                 for response in topic.partition_responses:
                     if (sent := batches.pop((topic.name, response.index), None)) is not None:
                         queue, batch = sent
@@ -217,7 +250,7 @@ class Sender:
                             self.queues[queue] = None
         self._in_flight[leader] -= 1
         if batches:
-            self._unanswered(batches, NotConnected(str(failure or "missing in the response")))
+            self._unanswered(batches, _no_response(batches, failure))
         self.drain()
 
     def _unanswered(self, batches: _Batches, error: ClientError) -> None:
@@ -257,7 +290,7 @@ class Sender:
             self._connecting.add(leader)
             self._cluster.open_soon(leader).add_done_callback(partial(self._on_connect, leader))
 
-    def _on_connect(self, leader: int, attempt: asyncio.Task[Channel]) -> None:
+    def _on_connect(self, leader: int, attempt: asyncio.Task[ClientChannel]) -> None:
         self._connecting.remove(leader)
         if attempt.cancelled() or self._cluster.closed:
             return
@@ -299,3 +332,11 @@ class Sender:
             for queue in queues:
                 for batch in (*queue.retries, *queue.unsent):
                     self._incomplete.complete(batch, error)
+
+
+def _no_response(batches: _Batches, failure: ChannelError | None) -> NotConnected:
+    text = str(failure or "missing in the response")
+    size = sum(len(batch.encoded) for _, batch in batches.values())
+    if isinstance(failure, ConnectionLost) and size >= _SUSPICIOUS_BYTES:
+        text += f" (if the broker takes no request of {size} bytes, set max_request_bytes)"
+    return NotConnected(text)

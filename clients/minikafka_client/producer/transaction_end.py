@@ -6,6 +6,7 @@ the current epoch tells the two apart: it succeeds only for the first (KIP-360, 
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
@@ -26,6 +27,7 @@ class TransactionEnd:
         self._in_doubt = False
         """Whether an attempt may have taken effect unnoticed, or still might."""
         self._refused = False
+        self._may_be_fenced = False
 
     async def commit(self) -> BrokerError | None:
         """Returns the reason if the transaction is not committed; raises if that is unknown."""
@@ -49,7 +51,8 @@ class TransactionEnd:
         """
         needed = not clean or self._in_doubt or self._refused
         if needed and self._requests.producer == self._producer:
-            await self._requests.persist(self._requests.init_producer_id)
+            attempt = partial(self._requests.init_producer_id, may_be_fenced=self._may_be_fenced)
+            await self._requests.persist(attempt)
 
     async def _end(self, *, commit: bool) -> BrokerError | None:
         async def attempt(deadline: float) -> None:
@@ -66,5 +69,6 @@ class TransactionEnd:
             if error.code not in _REFUSALS:
                 raise
             self._refused = True
+            self._may_be_fenced = error.code not in NOT_COMMITTED  # the epoch is checked first
             return error
         return None

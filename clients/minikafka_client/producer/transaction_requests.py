@@ -35,7 +35,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
 )
 from minikafka_client.cluster import Cluster
 from minikafka_client.coordinator import Coordinator, CoordinatorType
-from minikafka_client.errors import BrokerError, Timeout
+from minikafka_client.errors import BrokerError, ProducerFenced, Timeout
 from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.group_coordinator import GroupMetadata
 from minikafka_client.producer.batch import ProducerIdAndEpoch
@@ -45,6 +45,8 @@ T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
 _INIT_PRODUCER_ID_AT_MOST: Final = 5
+_EPOCH_BUMP_SINCE: Final = 3
+_MEMBER_FENCING_SINCE: Final = 3
 _ADD_PARTITIONS_AT_MOST: Final = 3
 """Later versions are for brokers."""
 _FIRST_BACKOFF_MS: Final = 5
@@ -66,6 +68,7 @@ class TransactionRequests:
         self._timeout_ms = timeout_ms
         self._coordinator = Coordinator(cluster, transactional_id, CoordinatorType.TRANSACTION)
         self._group_coordinators: dict[str, Coordinator] = {}
+        self._has_warned = False
 
     async def retry(self, attempt: Callable[[float], Awaitable[T]], deadline: float) -> T:
         """Repeat `attempt(deadline)` after retriable errors. Raises the others, or Timeout."""
@@ -82,18 +85,29 @@ class TransactionRequests:
             except Timeout as error:
                 logger.warning("transaction %s: still retrying: %s", self.transactional_id, error)
 
-    async def init_producer_id(self, deadline: float) -> None:
+    async def init_producer_id(self, deadline: float, *, may_be_fenced: bool = False) -> None:
         """Get a new epoch. The first call fences earlier producers with this transactional id.
 
-        Later calls present the current epoch (KIP-360), so they cannot fence a successor.
+        Later calls present the current epoch (KIP-360), so they cannot fence a successor. Before
+        Kafka 2.5 that is not possible, so a producer that `may_be_fenced` raises ProducerFenced.
         """
         channel = await self._cluster.channel(None, self._cluster.remaining(deadline))
-        request = InitProducerIdRequest(
-            transactional_id=self.transactional_id,
-            transaction_timeout_ms=self._timeout_ms,
-            producer_id=self.producer.producer_id,
-            producer_epoch=self.producer.epoch,
-        )
+
+        def request(version: int) -> InitProducerIdRequest:
+            if version < _EPOCH_BUMP_SINCE and may_be_fenced:
+                raise ProducerFenced(
+                    f"a newer producer has transactional_id {self.transactional_id!r}, or the "
+                    "transaction has timed out: a broker before Kafka 2.5 cannot tell which "
+                    f"(InitProducerId version {version}); close this producer"
+                )
+            current = self.producer if version >= _EPOCH_BUMP_SINCE else ProducerIdAndEpoch()
+            return InitProducerIdRequest(
+                transactional_id=self.transactional_id,
+                transaction_timeout_ms=self._timeout_ms,
+                producer_id=current.producer_id,
+                producer_epoch=current.epoch,
+            )
+
         response = await self._coordinator.ask(
             request, InitProducerIdResponse, deadline, _INIT_PRODUCER_ID_AT_MOST
         )
@@ -141,16 +155,20 @@ class TransactionRequests:
         """Stage (offset, leader epoch) pairs; the group refuses a former member's (KIP-447)."""
         if not self.is_v2:
             await self._add_group(producer, group.group_id, deadline)
-        request = TxnOffsetCommitRequest(
-            transactional_id=self.transactional_id,
-            group_id=group.group_id,
-            producer_id=producer.producer_id,
-            producer_epoch=producer.epoch,
-            generation_id=group.generation_id,
-            member_id=group.member_id,
-            group_instance_id=group.group_instance_id,
-            topics=_offsets_by_topic(offsets),
-        )
+
+        def request(version: int) -> TxnOffsetCommitRequest:
+            member = group if version >= _MEMBER_FENCING_SINCE else self._without_member(group)
+            return TxnOffsetCommitRequest(
+                transactional_id=self.transactional_id,
+                group_id=group.group_id,
+                producer_id=producer.producer_id,
+                producer_epoch=producer.epoch,
+                generation_id=member.generation_id,
+                member_id=member.member_id,
+                group_instance_id=member.group_instance_id,
+                topics=_offsets_by_topic(offsets),
+            )
+
         coordinator = self._group_coordinators.setdefault(
             group.group_id, Coordinator(self._cluster, group.group_id, CoordinatorType.GROUP)
         )
@@ -160,6 +178,16 @@ class TransactionRequests:
         for topic in response.topics:
             for each in topic.partitions:
                 self._check(coordinator, each.error_code, topic.name, each.partition_index)
+
+    def _without_member(self, group: GroupMetadata) -> GroupMetadata:
+        if group.member_id and not self._has_warned:
+            self._has_warned = True
+            logger.warning(
+                "group %s: a broker before Kafka 2.5 takes a transaction's offsets from former "
+                "members too (KIP-447): only transactional_id fences them",
+                group.group_id,
+            )
+        return GroupMetadata(group.group_id, -1, "", None)
 
     async def _add_group(
         self, producer: ProducerIdAndEpoch, group_id: str, deadline: float

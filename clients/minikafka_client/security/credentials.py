@@ -17,7 +17,7 @@ class OAuthToken(NamedTuple):
         return f"OAuthToken(..., expires_in_s={self.expires_in_s})"
 
 
-TokenProvider: TypeAlias = Callable[[], Awaitable[str | OAuthToken]]
+TokenProvider: TypeAlias = Callable[[], str | OAuthToken | Awaitable[str | OAuthToken]]
 
 
 class SaslCredentials(NamedTuple):

@@ -1,6 +1,5 @@
 """Turns a failed connection attempt into an error that says what to check."""
 
-import socket
 import ssl
 from typing import Final
 
@@ -8,7 +7,18 @@ from minikafka.channel.errors import ChannelError, ConnectFailed, ConnectionLost
 from minikafka.channel.frame_receiver import UnexpectedTls
 from minikafka_client.errors import NotConnected, TlsError
 
-_NAME_MISMATCHES: Final = (62, 64)  # X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH
+_ADVICE: Final = {
+    (2, 7, 18, 19, 20, 21): (
+        "it must be signed by a CA in ssl_cafile, or by an intermediate that the broker sends"
+    ),
+    (9, 10): "check the dates of it and of its CAs, and this machine's clock",
+    (24, 25, 32, 79): "one of its issuers may not sign certificates",
+    (26,): "its key usages do not allow serverAuth",
+    (62, 64): "connect by a name that it lists, or see ssl_check_hostname",
+    (66, 67, 68): "it and its CAs need keys of 2048 bits (RSA) and signatures by SHA-256 or better",
+    tuple(range(80, 95)): "the SSLContext passed as ssl has VERIFY_X509_STRICT",
+}
+"""By OpenSSL's X509_V_ERR_ codes; for the others its own text is all that is known."""
 
 
 def diagnose(
@@ -25,8 +35,6 @@ def diagnose(
         return TlsError(problem)
     if isinstance(error, ConnectFailed) and error.refused:
         return NotConnected("connection refused")
-    if isinstance(cause, socket.gaierror):
-        return NotConnected(f"the host name cannot be resolved ({cause.strerror})")
     if uses_tls and isinstance(cause, ConnectionError | ConnectionLost | ssl.SSLEOFError):
         if isinstance(error.__cause__, ConnectionLost):
             return NotConnected("closed after the TLS handshake (is ssl_certfile set and trusted?)")
@@ -38,15 +46,15 @@ def _tls_problem(cause: BaseException) -> str | None:
     if isinstance(cause, UnexpectedTls):
         return "this listener uses TLS: set security_protocol to SSL or SASL_SSL"
     if isinstance(cause, ssl.SSLCertVerificationError):
-        advice = (
-            "connect by a name that it lists, or see ssl_check_hostname"
-            if cause.verify_code in _NAME_MISMATCHES
-            else "it must be valid and signed by a CA in ssl_cafile"
+        advice = "".join(
+            f": {text}" for codes, text in _ADVICE.items() if cause.verify_code in codes
         )
-        return f"the broker's certificate was not accepted ({cause.verify_message}): {advice}"
+        return f"the broker's certificate was not accepted ({cause.verify_message}){advice}"
     reason = str(getattr(cause, "reason", "")) if isinstance(cause, ssl.SSLError) else ""
     if "CERTIFICATE" in reason or "UNKNOWN_CA" in reason:
         return f"the broker wants a client certificate that it trusts ({reason}): see ssl_certfile"
+    if "KEY_TOO_SMALL" in reason or reason == "WRONG_SIGNATURE_TYPE":
+        return f"the broker's key or signature is too weak for OpenSSL's security level ({reason})"
     if any(word in reason for word in ("HANDSHAKE_FAILURE", "VERSION", "PROTOCOL")):
         return f"the TLS handshake failed ({reason}): check the port, TLS versions and ssl_certfile"
     return None

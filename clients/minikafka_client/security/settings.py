@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
+import re
+from binascii import a2b_base64
 from os import PathLike
-from ssl import SSLContext, SSLError, create_default_context
+from pathlib import Path
+from ssl import (
+    PROTOCOL_TLS_CLIENT,
+    VERIFY_X509_PARTIAL_CHAIN,
+    VERIFY_X509_STRICT,
+    SSLContext,
+    SSLError,
+    create_default_context,
+)
 from typing import TYPE_CHECKING, Final, NamedTuple, TypedDict
 
 from minikafka_client.errors import ConfigError
@@ -14,7 +24,8 @@ if TYPE_CHECKING:
 
 _PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
-_TLS_FILES: Final = ("ssl_cafile", "ssl_certfile", "ssl_keyfile")
+_TLS_FILES: Final = ("ssl_cafile", "ssl_cadata", "ssl_certfile", "ssl_keyfile")
+_CERTIFICATE: Final = "-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----"
 _CREDENTIALS: Final = ("sasl_username", "sasl_password", "sasl_token_provider")
 
 
@@ -23,6 +34,7 @@ class TlsOptions(TypedDict, total=False):
 
     ssl: SSLContext | None
     ssl_cafile: str | PathLike[str] | None
+    ssl_cadata: str | None
     ssl_certfile: str | PathLike[str] | None
     ssl_keyfile: str | PathLike[str] | None
     ssl_password: str | None
@@ -86,15 +98,13 @@ def tls_context(options: TlsOptions) -> SSLContext:
         if any(map(options.get, _TLS_FILES)):
             raise ConfigError("pass either ssl or ssl_cafile, ssl_certfile and ssl_keyfile")
         return ready
-    cafile, certfile = options.get("ssl_cafile"), options.get("ssl_certfile")
-    keyfile = options.get("ssl_keyfile")
+    certfile, keyfile = options.get("ssl_certfile"), options.get("ssl_keyfile")
     if keyfile and not certfile:
         raise ConfigError("ssl_keyfile needs ssl_certfile")
-    try:
-        context = create_default_context(cafile=cafile)
-    except OSError as error:
-        reason = "not in PEM format" if isinstance(error, SSLError) else error.strerror
-        raise ConfigError(f"ssl_cafile {cafile}: {reason}") from error
+    context = _trusting(options.get("ssl_cafile"), options.get("ssl_cadata"))
+    # The same on every Python, and as in Java: whatever is trusted is an anchor, root or not, and a
+    # chain need not have the key identifiers and usages that RFC 5280 asks of public CAs.
+    context.verify_flags = context.verify_flags & ~VERIFY_X509_STRICT | VERIFY_X509_PARTIAL_CHAIN
     context.check_hostname = options.get("ssl_check_hostname", True)
     if certfile:
         try:
@@ -110,6 +120,27 @@ def tls_context(options: TlsOptions) -> SSLContext:
     return context
 
 
+def _trusting(location: str | PathLike[str] | None, pem: str | None) -> SSLContext:
+    """A context with the CAs of a file or a hashed directory and of a text, else the system's."""
+    cafile, capath = (None, location) if location and Path(location).is_dir() else (location, None)
+    der = _certificates(pem) if pem else None
+    try:
+        return create_default_context(cafile=cafile, capath=capath, cadata=der)
+    except OSError as error:
+        reason = "not in PEM format" if isinstance(error, SSLError) else error.strerror
+        raise ConfigError(f"ssl_cafile {location}: {reason}") from error
+
+
+def _certificates(pem: str) -> bytes:
+    """In DER. OpenSSL would need the line breaks, which a properties file turns into spaces."""
+    try:
+        der = b"".join(map(a2b_base64, re.findall(_CERTIFICATE, pem)))
+        SSLContext(PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)
+    except (ValueError, TypeError, SSLError) as error:
+        raise ConfigError("ssl_cadata is not a text with certificates in PEM format") from error
+    return der
+
+
 def _credentials(options: SecurityOptions) -> SaslCredentials:
     provider = options.get("sasl_token_provider")
     default = "PLAIN" if provider is None else "OAUTHBEARER"
@@ -118,7 +149,7 @@ def _credentials(options: SecurityOptions) -> SaslCredentials:
         raise ConfigError(f"sasl_mechanism is {mechanism!r}: one of {', '.join(_MECHANISMS)}")
     if mechanism == "OAUTHBEARER":
         if not callable(provider):
-            raise ConfigError("OAUTHBEARER needs an async function as sasl_token_provider")
+            raise ConfigError("OAUTHBEARER needs a function as sasl_token_provider")
         return SaslCredentials(mechanism, token_provider=provider)
     username, password = options.get("sasl_username"), options.get("sasl_password")
     if not (isinstance(username, str) and isinstance(password, str) and username and password):

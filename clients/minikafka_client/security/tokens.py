@@ -1,6 +1,7 @@
 """Calls the application's token provider, no more often than needed."""
 
 import asyncio
+import inspect
 from typing import Final
 
 from minikafka_client.errors import NotConnected, SaslError
@@ -15,6 +16,7 @@ class TokenCache:
 
     def __init__(self, provider: TokenProvider) -> None:
         self._provider = provider
+        self._runs_on_loop = inspect.iscoroutinefunction(provider)
         self._lock = asyncio.Lock()
         self._token: OAuthToken | None = None
         self._stale_at = 0.0
@@ -27,13 +29,27 @@ class TokenCache:
             async with asyncio.timeout(timeout_s), self._lock:
                 now = asyncio.get_running_loop().time()
                 if self._token is None or now >= self._stale_at:
-                    self._token = _checked(await self._provider())
+                    self._token = _checked(await self._call())
                     self._stale_at = now + _REUSED_SHARE * (self._token.expires_in_s or 0)
                 return self._token
         except SaslError:
             raise
         except Exception as error:
             raise NotConnected(f"the token provider failed: {error!r}") from error
+
+    async def _call(self) -> object:
+        """A plain function runs in a thread, since those that fetch tokens block."""
+        if self._runs_on_loop:
+            result = self._provider()
+        else:
+            try:
+                result = await asyncio.to_thread(self._provider)
+            except RuntimeError as error:
+                if "event loop" not in str(error):
+                    raise
+                self._runs_on_loop = True  # it makes a task or a future
+                result = self._provider()
+        return await result if inspect.isawaitable(result) else result
 
     def invalidate(self) -> None:
         """The token was rejected."""

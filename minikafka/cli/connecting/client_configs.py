@@ -96,6 +96,8 @@ CONNECTION: Final[_Table] = {
     "reconnect.backoff.ms": ("reconnect_backoff_ms", float),
     "reconnect.backoff.max.ms": ("reconnect_backoff_max_ms", float),
     "metadata.max.age.ms": ("metadata_max_age_ms", float),
+    "connections.max.idle.ms": ("connections_max_idle_ms", float),
+    "socket.keepalive.enable": ("socket_keepalive_enable", _BOOLEAN),
 }
 ADMIN: Final[_Table] = {
     **CONNECTION,
@@ -109,6 +111,8 @@ PRODUCER: Final[_Table] = {
     "linger.ms": ("linger_ms", float),
     "batch.size": ("batch_bytes", int),
     "buffer.memory": ("buffer_bytes", int),
+    "max.request.size": ("max_request_bytes", int),
+    "message.max.bytes": ("max_request_bytes", int),
     "compression.type": ("compression", str),
     "compression.codec": ("compression", str),
     "max.in.flight.requests.per.connection": ("max_in_flight", int),

@@ -22,7 +22,7 @@ class NodeSpec(NamedTuple):
     directory: str
     config: Mapping[str, str]
     features: Mapping[str, int]
-    api_versions: Mapping[int, int]
+    api_versions: Mapping[int, int | None]
     node_by_port: Mapping[int, int]
     fsync: bool
 

@@ -42,7 +42,7 @@ class RequestFilters:
         metadata: Metadata,
         events: EventLog,
         *,
-        api_versions: Mapping[int, int],
+        api_versions: Mapping[int, int | None],
         faults: RequestFaults,
         left_over: LeftOverClients,
         filters: Sequence[Callable[[Call], None]],
@@ -112,8 +112,11 @@ class RequestFilters:
         call.send(call.encode_response(response) if call.edits else data)
 
     def _limit_versions(self, response: Any) -> None:
-        for api in response.api_keys:
-            api.max_version = min(api.max_version, self._api_versions.get(api.api_key, 1 << 15))
+        listed, response.api_keys = response.api_keys, []
+        for api in listed:
+            if (last := self._api_versions.get(api.api_key, api.max_version)) is not None:
+                api.max_version = min(api.max_version, last)
+                response.api_keys.append(api)
 
 
 class _Tap(Exchange):

@@ -28,7 +28,8 @@ def check_spec(spec: NodeSpec) -> BrokerSettings:
             raise ValueError(f"there is no feature {name}; there are {', '.join(known)}")
         _require_between(name, level, SUPPORTED[name][0], SERVED[name])
     for api, version in spec.api_versions.items():
-        _require_between(f"the version of {api_title(api)}", version, *valid_versions(api))
+        if version is not None:
+            _require_between(f"the version of {api_title(api)}", version, *valid_versions(api))
     try:
         return BrokerSettings.parse(spec.config)
     except SettingError as error:

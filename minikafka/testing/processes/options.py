@@ -22,7 +22,7 @@ class ClusterOptions(NamedTuple):
 
     configs: Mapping[int, Mapping[str, str]]
     features: Mapping[str, int]
-    api_versions: Mapping[int, int]
+    api_versions: Mapping[int, int | None]
     topics: Mapping[str, Mapping[str, Any]]
     advertised_host: str
     port: int
@@ -79,7 +79,7 @@ def topic_arguments(topics: Topics | None) -> dict[str, dict[str, Any]]:
     return found
 
 
-def versions_by_key(api_versions: Mapping[str, int] | None) -> dict[int, int]:
+def versions_by_key(api_versions: Mapping[str, int | None] | None) -> dict[int, int | None]:
     """The same by API key. Raises ValueError."""
     return {api_named(api).value: last for api, last in (api_versions or {}).items()}
 

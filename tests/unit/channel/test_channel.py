@@ -133,6 +133,19 @@ async def test_answers_belong_to_requests_in_order_however_they_are_cut() -> Non
         channel.close()
 
 
+async def test_unknown_tags_in_a_response_header_are_skipped() -> None:
+    async def tagged(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        _, version, correlation = await read_request(reader)
+        body = encode(MetadataResponse(cluster_id="c"), version)
+        writer.write(answer(correlation, b"\x01\x07\x02ab" + body))
+        await silence(reader, writer)
+
+    async with peer(tagged) as port:
+        channel = await connect(port)
+        assert (await channel.call(MetadataRequest(), MetadataResponse, 5)).cluster_id == "c"
+        channel.close()
+
+
 async def test_an_unanswered_request_ends_the_channel_in_time() -> None:
     async with peer(silence) as port:
         channel = await connect(port)

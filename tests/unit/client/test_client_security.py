@@ -1,5 +1,7 @@
 """SASL without a real broker, and the checks of the security options."""
 
+import asyncio
+import threading
 from typing import Any
 
 import pytest
@@ -11,6 +13,7 @@ from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRespon
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
 from minikafka_client import ConfigError, OAuthToken, Producer
 from minikafka_client.security.settings import Security
+from minikafka_client.security.tokens import TokenCache
 
 # The example of RFC 7677, section 3.
 NONCE = "rOprNGfwEbeRWgbNEkqO"
@@ -92,3 +95,24 @@ async def test_a_session_is_renewed_in_place_and_in_order(scripted: ScriptedClus
         assert producer.metrics()["record-retry-total"] == 0
     assert scripted.stored == sent
     assert calls == 2
+
+
+async def fetched_token() -> str:
+    return "token"
+
+
+def blocking_token() -> str:
+    assert threading.current_thread() is not threading.main_thread()
+    return "token"
+
+
+@pytest.mark.parametrize(
+    "provider",
+    [
+        blocking_token,
+        lambda: fetched_token(),
+        lambda: asyncio.get_running_loop().run_in_executor(None, blocking_token),
+    ],
+)
+async def test_a_token_provider_may_be_any_function(provider: Any) -> None:
+    assert (await TokenCache(provider).get(30)).value == "token"

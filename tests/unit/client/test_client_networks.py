@@ -1,0 +1,234 @@
+"""Quotas, limits of size, idle connections, resets, and hosts with several addresses."""
+
+import asyncio
+import socket
+import struct
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from random import Random
+from typing import Any
+
+import pytest
+import uvloop
+from harness.scripted import TOPIC, ScriptedCluster
+
+from minikafka.channel.connector import open_channel
+from minikafka.channel.errors import ConnectionLost
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.codec import decoder, encode
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsResponse
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from minikafka.protocol.messages.produce import ProduceRequest, ProduceResponse
+from minikafka_client import Admin, BrokerError, DeliveryTimeout, Producer, Timeout
+from minikafka_client.cluster import Cluster
+from minikafka_client.config import ClientConfig
+
+
+def edit(scripted: ScriptedCluster, api: ApiKey, **fields: object) -> list[float]:
+    """Set fields of all responses of an API; returns the times of its requests, as they come."""
+    times: list[float] = []
+
+    def answer(request: Any) -> Any:
+        times.append(asyncio.get_running_loop().time())
+        response = scripted.answer(scripted.nodes[0], request)
+        for name, value in fields.items():
+            setattr(response, name, value)
+        return response
+
+    for node in scripted.nodes:
+        node.answers[api] = answer
+    return times
+
+
+@asynccontextmanager
+async def started(scripted: ScriptedCluster, **options: object) -> AsyncIterator[Cluster]:
+    cluster = Cluster(ClientConfig.of(scripted.bootstrap, options))
+    try:
+        await cluster.start(30)
+        yield cluster
+    finally:
+        await cluster.close()
+
+
+async def test_a_throttled_producer_waits(scripted: ScriptedCluster) -> None:
+    times = edit(scripted, ApiKey.PRODUCE, throttle_time_ms=300)
+    async with Producer(scripted.bootstrap) as producer:
+        await producer.send(TOPIC, b"1")
+        await producer.send(TOPIC, b"2")
+        assert producer.metrics()["throttle-time-total"] == pytest.approx(600, abs=5)
+    assert times[1] - times[0] >= 0.29
+
+
+async def test_every_api_is_throttled_and_timeouts_say_so(scripted: ScriptedCluster) -> None:
+    async with started(scripted) as cluster:
+        times = edit(scripted, ApiKey.METADATA, throttle_time_ms=300)
+        for _ in range(2):
+            await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline())
+        assert times[1] - times[0] >= 0.29
+        times = edit(scripted, ApiKey.METADATA, throttle_time_ms=600_000)
+        await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline())
+        with pytest.raises(Timeout, match="throttles this client"):
+            await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline(0.05))
+        await cluster.refresh([], 30)  # over another connection
+        assert len(times) == 2
+
+
+async def test_a_record_that_expires_while_throttled_is_not_sent(scripted: ScriptedCluster) -> None:
+    edit(scripted, ApiKey.PRODUCE, throttle_time_ms=600_000)
+    async with Producer(scripted.bootstrap, delivery_timeout_ms=1000) as producer:
+        await producer.send(TOPIC, b"1")
+        with pytest.raises(DeliveryTimeout, match="quota"):
+            await producer.send(TOPIC, b"2")
+    assert scripted.stored == [b"1"]
+
+
+async def test_throttling_does_not_count_against_a_timeout(scripted: ScriptedCluster) -> None:
+    async with started(scripted) as cluster:
+        channel = await cluster.channel(0, 30)
+        channel._transport.pause_reading()  # the broker seems not to read
+        body, read = [encode(MetadataRequest(), 12)], decoder(MetadataResponse, 12)
+        answer = channel.call_encoded(ApiKey.METADATA, 12, body, read, 0.1)
+        channel.note_throttle(30_000)
+        asyncio.get_running_loop().call_later(0.3, channel._transport.resume_reading)
+        assert (await answer).cluster_id == "scripted"
+
+
+@pytest.mark.parametrize("compression", [None, "gzip"])
+async def test_no_request_exceeds_the_limit(scripted: ScriptedCluster, compression: Any) -> None:
+    client_id, sizes = "c" * 700, []  # more than batches leave room for
+
+    def store(request: ProduceRequest) -> ProduceResponse:
+        sizes.append(15 + len(client_id) + len(encode(request, 12)))
+        return scripted.store(request)
+
+    scripted.nodes[0].answers[ApiKey.PRODUCE] = store
+    random = Random(1)
+    values = [random.randbytes(random.randrange(900)) for _ in range(100)]
+    options: Any = {"max.request.size": "3000", "client_id": client_id, "compression": compression}
+    async with Producer(scripted.bootstrap, **options) as producer:
+        for value in values[:50]:
+            producer.post(TOPIC, value)
+        too_large = producer.send(TOPIC, random.randbytes(3000))
+        await producer.send_many(TOPIC, values[50:])
+        with pytest.raises(BrokerError, match=r"MESSAGE_TOO_LARGE.*max_request_bytes"):
+            await too_large
+    assert scripted.stored == values
+    assert 2500 < max(sizes) <= 3000
+
+
+async def test_an_idle_connection_is_closed_and_not_replaced(scripted: ScriptedCluster) -> None:
+    async with started(scripted, connections_max_idle_ms=100) as cluster:
+        cluster.watch(list, lambda _: None)
+        channel = await cluster.channel(0, 30)
+        channel.note_throttle(600_000)
+        async with asyncio.timeout(30):
+            await channel.throttle.wait()
+        assert "connections_max_idle_ms" in str(channel.closed)
+        assert cluster.metrics.snapshot()["connection-count"] == 0
+        await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline())
+        assert cluster.metrics.snapshot()["connection-creation-total"] == 3
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+async def test_keepalive_is_sooner_than_a_gateway(scripted: ScriptedCluster, enabled: bool) -> None:
+    async with started(scripted, socket_keepalive_enable=enabled) as cluster:
+        sock = (await cluster.channel(0, 30))._transport.get_extra_info("socket")
+        assert bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)) == enabled
+        if enabled and hasattr(socket, "TCP_KEEPIDLE"):
+            assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 60
+
+
+@pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+@pytest.mark.parametrize("size", [10, 100_000])
+def test_a_request_just_after_a_reset_fails_as_lost(new_loop: Callable[[], Any], size: int) -> None:
+    async def main() -> None:
+        scripted = ScriptedCluster()
+        await scripted.nodes[0].start()
+        channel = await open_channel(
+            "127.0.0.1", scripted.nodes[0].port, client_id="", timeout_s=30
+        )
+        channel._transport.abort()  # as a loop does; it tells the protocol in its next turn
+        request = ProduceRequest(transactional_id="x" * min(size, 30_000))
+        try:
+            with pytest.raises(ConnectionLost):
+                await channel.call(request, ProduceResponse, 30)
+        finally:
+            await scripted.nodes[0].stop()
+
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(main())
+
+
+@pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+def test_records_survive_resets_at_any_byte(new_loop: Callable[[], Any]) -> None:
+    random, scripted = Random(2), ScriptedCluster()
+    values = [b"%d" % number * 200 for number in range(300)]
+    relays: set[asyncio.Task[None]] = set()
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, left: int) -> None:
+        while left and (data := await reader.read(left)):
+            left -= len(data)
+            writer.write(data)
+
+    async def relay(port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        theirs = await asyncio.open_connection("127.0.0.1", port)
+        linger = struct.pack("ii", 1, 0)
+        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+        ways = [
+            asyncio.create_task(copy(reader, theirs[1], int(2 ** random.uniform(0, 17)))),
+            asyncio.create_task(copy(theirs[0], writer, random.randrange(2000))),
+        ]
+        await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+        for way, end in zip(ways, (writer, theirs[1]), strict=True):
+            way.cancel()
+            end.transport.abort()
+        await asyncio.gather(*ways, return_exceptions=True)
+
+    async def main() -> None:
+        del scripted.nodes[1]
+        await (node := scripted.nodes[0]).start()
+        port = node.port
+        server = await asyncio.start_server(
+            lambda *ends: relays.add(asyncio.create_task(relay(port, *ends))), "127.0.0.1", 0
+        )
+        node.port = server.sockets[0].getsockname()[1]
+        quick: Any = {
+            f"{what}_backoff{end}_ms": 1 for what in ("retry", "reconnect") for end in ("", "_max")
+        }
+        async with Producer(scripted.bootstrap, batch_bytes=5000, **quick) as producer:
+            await producer.send_many(TOPIC, values)
+            assert producer.metrics()["record-retry-total"]
+        server.close()
+        await asyncio.gather(*relays)
+        await node.stop()
+
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(main())
+    assert scripted.stored == values
+
+
+async def test_a_silent_address_does_not_hide_the_next(
+    scripted: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    port = scripted.nodes[0].port
+    looked_up = asyncio.get_running_loop().getaddrinfo
+
+    async def getaddrinfo(host: str, *others: Any, **named: Any) -> list[Any]:
+        ips = ("127.0.0.2", "127.0.0.1") if host == "brokers.test" else (host,)
+        return [found for ip in ips for found in await looked_up(ip, *others, **named)]
+
+    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", getaddrinfo)
+    with socket.create_server(("127.0.0.2", port)):
+        async with Admin(f"brokers.test:{port}", connect_timeout_ms=2000) as admin:
+            assert await admin.list_topics() == [TOPIC]
+
+
+async def test_with_zookeeper_the_controller_is_asked_itself(scripted: ScriptedCluster) -> None:
+    edit(scripted, ApiKey.METADATA, controller_id=1)
+    for node, code in zip(scripted.nodes, (ErrorCode.NOT_CONTROLLER, ErrorCode.NONE), strict=True):
+        response = DeleteTopicsResponse(responses=[DeletableTopicResult(error_code=code)])
+        node.answers[ApiKey.DELETE_TOPICS] = lambda _, response=response: response
+    async with Admin(scripted.bootstrap) as admin:
+        await admin.delete_topic("other", timeout_ms=5000)
+    assert [node.asked[ApiKey.DELETE_TOPICS] for node in scripted.nodes] == [1, 1]
