@@ -285,8 +285,8 @@ class Cluster:
         """End all faults and go back to a snapshot; returns the client ids that were disconnected.
 
         Clients whose ids are in `keep` stay connected and in their groups, and topics that they
-        are reading are emptied instead of deleted. With `spare_producers`, idle producers are
-        among the ids but keep their connections, so that they do not ask for their topics again.
+        are reading are emptied instead of deleted. With `spare_producers`, the idle producers of
+        a single broker are among the ids but stay connected, and do not ask for their topics again.
         """
         if os.path.dirname(snapshot.directory) != self._nodes.directory:
             raise ValueError("this is a snapshot of another cluster")

@@ -80,6 +80,8 @@ class StateKeeper:
         are disconnected, unless they are producers to spare (see `node.left_over`).
         """
         nodes, keep = self._nodes, tuple(keep)
+        # Of several brokers they would remember the wrong leader, which costs acks=0 its record.
+        spare_producers &= len(nodes.ids) == 1
         try:
             nodes.call_all("network.hold_clients", True)
             view = nodes.settle(INTERNAL_TOPICS)

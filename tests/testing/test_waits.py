@@ -153,6 +153,18 @@ def test_a_spared_producer_brings_back_only_what_it_writes_to(one, clients, opti
     assert (list(one.topics()), one.clients()) == (["t"], ["writer"])
 
 
+def test_a_spared_producer_begins_its_next_transaction(one, clients):
+    one.create_topic("t")
+    writer = clients.writer(transactional_id="tx")
+    for value in (b"1", b"2"):
+        writer.send("t", value)
+        writer.client.commit_transaction(PATIENCE_S)
+        one.assert_values("t", [value])
+        one.reset(spare_producers=True)
+        assert one.topics() == {}
+        writer.client.begin_transaction()
+
+
 def test_a_client_that_brings_its_topic_back_is_named(one, clients):
     consumer = clients.consumer(allow_auto_create_topics=True)
     consumer.subscribe([one.create_topic("t")])

@@ -1,14 +1,14 @@
 """Clients that were still connected at a reset, and the topics that they used.
 
 A producer that loses its connection asks for all topics that it knew, and the broker creates them
-again. So between tests the connections of producers are left alone, as when somebody deletes a
-topic, and a topic comes back when it is written to. If one comes back without that, as with a
-consumer or a periodic refresh, an event names the client.
+again. So between tests a single broker leaves the connections of producers alone, as when somebody
+deletes a topic, and a topic comes back when it is written to. If one comes back without that, as
+with a consumer, a periodic refresh or several brokers, an event names the client.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from minikafka.dispatch.context import RequestContext
@@ -59,10 +59,13 @@ class LeftOverClients:
         relay.is_dormant = False
         relay.only_produces &= call.key in _OF_PRODUCERS
         if call.key == ApiKey.PRODUCE and relay.was_spared:
-            return _creatable(call, context)
-        is_asking = call.key == ApiKey.METADATA and call.request.allow_auto_topic_creation
-        if is_asking and call.client_id in self._ids:
-            for topic in _creatable(call, context):
+            return _creatable((topic for (topic, _), _ in call.places()), context)
+        is_left_over = relay.was_spared or call.client_id in self._ids
+        if call.key == ApiKey.ADD_PARTITIONS_TO_TXN and is_left_over:
+            # librdkafka would repeat this request for ever, and never ask for the topic.
+            return _creatable((each.name for each in call.request.v3_and_below_topics), context)
+        if call.key == ApiKey.METADATA and call.request.allow_auto_topic_creation and is_left_over:
+            for topic in _creatable((topic for (topic, _), _ in call.places()), context):
                 self._events.add(
                     "state",
                     f"{call.client_id} has {topic} created by asking for it; "
@@ -71,9 +74,9 @@ class LeftOverClients:
         return []
 
 
-def _creatable(call: Call, context: RequestContext) -> list[str]:
+def _creatable(topics: Iterable[str], context: RequestContext) -> list[str]:
     services = context.services
     if not services.settings.auto_create_topics_enable:
         return []
-    missing = {topic for (topic, _), _ in call.places() if topic not in services.image.topics}
+    missing = {topic for topic in topics if topic not in services.image.topics}
     return sorted(topic for topic in missing if illegal_name_reason(topic) is None)
