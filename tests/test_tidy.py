@@ -100,6 +100,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),
     ("minikafka/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
     ("minikafka/security/sasl/node*.py", rules.imports, "", _OPTIONAL),
+    ("minikafka/security/node.py", rules.imports, "SslFactory", _OPTIONAL),
+    ("minikafka/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
     ("minikafka/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
 )
 

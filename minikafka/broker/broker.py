@@ -115,6 +115,13 @@ class Broker:
         return [] if self._controllers is None else self._controllers.addresses
 
     @property
+    def unauthenticated(self) -> list[str]:
+        """The listeners where other machines get in without saying who they are, once started."""
+        clients = None if self._server is None else self._server.listeners
+        kinds = filter(None, (clients, self._controllers))
+        return [address for listeners in kinds for address in listeners.unauthenticated()]
+
+    @property
     def quorum(self) -> RaftManager | None:
         """This node's part in the metadata quorum, while it runs."""
         return self._quorum

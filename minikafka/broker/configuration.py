@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from minikafka.broker.config_providers import resolve_references
 from minikafka.broker.configuration_files import read_properties
+from minikafka.broker.image_secrets import image_secrets
 from minikafka.settings.broker import BrokerSettings, unknown_keys
 from minikafka.settings.declare import SettingError
 from minikafka.settings.environment import from_environment
@@ -57,7 +58,7 @@ def load(
     """
     from_overrides = parse_overrides(overrides)
     overlay, misspelt = from_environment(environ or {})
-    given = {**(from_file or {}), **overlay, **from_overrides}
+    given = {**(from_file or {}), **overlay, **image_secrets(environ or {}), **from_overrides}
     if from_file is not None:
         _require_settings(given)
     values = {**(defaults or {}), **given}

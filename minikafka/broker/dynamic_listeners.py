@@ -59,6 +59,9 @@ class DynamicListeners:
         told = listeners.advertised()
         former_ports = []
         for name, listener in wanted.items():
+            former = listeners.configured.get(name, listener)
+            if former.security_protocol != listener.security_protocol:
+                listeners.remove(name)  # whether the new one opens or not
             if listeners.configured.get(name) != listener:
                 former_ports += await self._open(listener)
         removed = [name for name in listeners.configured if name not in wanted]

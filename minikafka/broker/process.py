@@ -159,6 +159,12 @@ async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
 
 
 def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement | None) -> None:
+    if unauthenticated := broker.unauthenticated:
+        _LOG.warning(
+            "listens beyond loopback without authentication: whoever reaches %s gets in, as "
+            "User:ANONYMOUS",
+            ", ".join(unauthenticated),
+        )
     _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
     # In Kafka's words, for which test harnesses and container tools wait before they go on.
     if settings.is_broker:

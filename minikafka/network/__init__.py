@@ -9,11 +9,8 @@ request's place in the `ResponseQueue`, which keeps the answers in the order of 
 buffers and regions of files; how regions travel is decided in `region_sender` (read and write, or
 sendfile). `listeners` makes a server from a node's settings.
 
-| what is to come | its place |
-|---|---|
-| TLS | `Server.listen`: the listener's SSL context |
-| SASL | `Connection`: the principal, beside the client's address |
-| quotas | `mute_state`: one more reason, for the throttle time |
+With TLS a `tls_transport` lies between socket and connection, and `handshakes` take turns. With
+SASL a `sasl_gate` lies between connection and `serve`.
 
 Time, timers and sockets come from the running event loop, so the same code runs on uvloop, on
 asyncio and in the simulation. What a request means is none of this room's business, but for one

@@ -48,6 +48,7 @@ class ConnectionServer(RequestServer, Protocol):
 class Connection(asyncio.BufferedProtocol):
     """A connection accepted by `Server`; `ClientConnection` is what requests may use of it.
 
+    With TLS its transport is a `TlsTransport`.
     `quiet_since` belongs to the server's look for idle connections.
     """
 
@@ -145,6 +146,11 @@ class Connection(asyncio.BufferedProtocol):
             self.serve_waiting()
 
     # --- its state, and its end
+
+    @property
+    def transport(self) -> asyncio.BaseTransport:
+        """What it reads from and writes to."""
+        return self._transport
 
     @property
     def local(self) -> tuple[str, int]:

@@ -58,6 +58,15 @@ class Listeners:
         """Where it listens; ports are those that the system has given."""
         return [(name, told.host, self._ports[name]) for name, told in self.configured.items()]
 
+    def unauthenticated(self) -> list[str]:
+        """`NAME://host:port` of those where other machines get in without saying who they are."""
+        return [
+            listener._replace(port=self._ports[name]).address
+            for name, listener in self.configured.items()
+            if self._security.of_listener(listener).is_anonymous
+            and not all(map(_is_loopback, self._server.bound_hosts(name)))
+        ]
+
     async def take_ports(self, listeners: Iterable[Listener]) -> None:
         """Listen without letting anybody in. Raises ListenError."""
         for listener in listeners:
@@ -167,6 +176,10 @@ class Listeners:
 def reachable_host(host: str) -> str:
     """The host that others connect to: this machine's name for a listener on all addresses."""
     return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
+
+
+def _is_loopback(ip: str) -> bool:
+    return ip == "::1" or ip.removeprefix("::ffff:").startswith("127.")
 
 
 async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:

@@ -8,7 +8,7 @@ is, too, while the connection's `MuteState` has a reason.
 """
 
 import asyncio
-from typing import Protocol
+from typing import Final, Protocol
 
 from minikafka.network.exchange import WAITING, Exchange, ResponseQueue, Serve, is_produce
 from minikafka.network.limits import NetworkLimits
@@ -20,6 +20,9 @@ from minikafka.network.memory_pool import (
 )
 from minikafka.network.mute_state import CLOSED, OUT_OF_MEMORY
 from minikafka.protocol.errors import ProtocolError
+
+_TLS_HANDSHAKE: Final = 0x1603
+"""How a ClientHello begins: the type of its record, and the major version."""
 
 
 class RequestServer(Protocol):
@@ -124,7 +127,7 @@ class RequestReceiver:
             gate = self.gate
             limit = server.limits.request_max_bytes if gate is None else gate.frame_max_bytes
             if size > limit or size <= 0:
-                queue.fail(ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed"))
+                queue.fail(_size_refused(size, limit))
                 break
             stop = position + PREFIX_BYTES + size
             if stop > end:
@@ -242,6 +245,12 @@ class RequestReceiver:
         if rest:
             self._keep(rest)
         self._memory.release(_size_of_read(waiting))
+
+
+def _size_refused(size: int, limit: int) -> ProtocolError:
+    if size >> 16 == _TLS_HANDSHAKE:
+        return ProtocolError("the client speaks TLS, and this listener plaintext")
+    return ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed")
 
 
 def _starts_with_whole_frame(data: memoryview) -> bool:

@@ -11,11 +11,13 @@ from minikafka.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.network.connection import Connection
 from minikafka.network.connection_quotas import ConnectionQuotas
 from minikafka.network.exchange import Serve
+from minikafka.network.handshakes import Handshakes
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
 from minikafka.network.request_receiver import RequestReceiver
 from minikafka.network.sasl_gate import PendingLogins
+from minikafka.network.tls_transport import TlsTransport
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger(__name__)
@@ -45,7 +47,7 @@ class Server:
     **Too many connections.** `quotas` decides, see there. `connections` are those that were let in;
     others wait at their `Acceptor`, or to be closed.
 
-    TLS: a listener's SSL context goes to `create_server` in `_bind`; nothing else here knows of it.
+    **TLS** lies below the connection, and begins its handshake when that is let in.
     """
 
     def __init__(self, limits: NetworkLimits, serve: Serve) -> None:
@@ -56,6 +58,7 @@ class Server:
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
         self.logins = PendingLogins(self.loop)
+        self._handshakes = Handshakes(self.loop)
         self.connections: dict[Connection, None] = {}
         self.refused_count = 0
         self.idle_closed_count = 0
@@ -84,7 +87,7 @@ class Server:
         `host` "" is every interface, IPv4 and IPv6, on one port. Without `accept` the port is only
         taken, and clients are refused until `accept()`. Raises OSError.
         """
-        new_connection = partial(Connection, self, name, security)
+        new_connection = partial(self._new_connection, name, security)
         try:
             listener = await self._bind(new_connection, host, port, accept)
         except OSError as error:
@@ -112,6 +115,11 @@ class Server:
                 if _has_closed_socket(listener):  # uvloop closes the socket and raises nothing
                     raise OSError(errno.EADDRINUSE, f"port {port} is already in use")
 
+    def bound_hosts(self, name: str) -> list[str]:
+        """The addresses that a listener's sockets have."""
+        ports = self._acceptors[name].ports.values()
+        return [sock.getsockname()[0] for listener in ports for sock in listener.sockets]
+
     def close_port(self, name: str, port: int) -> None:
         """Take no more connections there; those that came by it stay."""
         self._acceptors[name].ports.pop(port).close()
@@ -128,7 +136,7 @@ class Server:
                 connection.drain()
 
     async def _bind(
-        self, new_connection: Callable[[], Connection], host: str, port: int, accept: bool
+        self, new_connection: Callable[[], asyncio.BaseProtocol], host: str, port: int, accept: bool
     ) -> asyncio.Server:
         """With port 0 a loop chooses a port for each address family: insist on one for all."""
         wanted = port
@@ -154,6 +162,12 @@ class Server:
         raise OSError(errno.EADDRINUSE, f"no port is free on all addresses of {host!r}")
 
     # --- connections
+
+    def _new_connection(self, name: str, security: ListenerSecurity) -> asyncio.BaseProtocol:
+        connection = Connection(self, name, security)
+        if security.tls is None:
+            return connection
+        return TlsTransport(connection, security.tls, self._handshakes, self.memory)
 
     def reconfigure(self, limits: NetworkLimits) -> None:
         """Other limits from now on. Connections beyond them close, the idle ones first."""
@@ -185,6 +199,8 @@ class Server:
         if refusal is None:
             connection.quiet_since = now
             self.connections[connection] = None
+            if isinstance(connection.transport, TlsTransport):
+                connection.transport.begin()
             if self.quotas.excess() > 0:
                 self._close_excess()
             return None

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from minikafka.security.sasl.listener import SaslListener
+    from minikafka.security.tls.factory import SslFactory
 
 
 class ListenerSecurity(NamedTuple):
@@ -13,6 +14,15 @@ class ListenerSecurity(NamedTuple):
 
     protocol: str
     sasl: SaslListener | None = None
+    tls: SslFactory | None = None
+
+    @property
+    def is_anonymous(self) -> bool:
+        """Whether a client gets in without a login and without a certificate."""
+        needs_certificate = (
+            self.tls is not None and self.tls.contexts.config.client_auth == "required"
+        )
+        return self.sasl is None and not needs_certificate
 
 
 PLAINTEXT: Final = ListenerSecurity("PLAINTEXT")

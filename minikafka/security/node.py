@@ -11,10 +11,13 @@ from minikafka.security.listener import ListenerSecurity
 from minikafka.settings.derived import security_protocols
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from minikafka.metadata.image import MetadataImage
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.tasks import Scope
     from minikafka.security.sasl.node import NodeSasl
+    from minikafka.security.tls.factory import SslFactory
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.listeners import Listener
 
@@ -40,6 +43,7 @@ class NodeSecurity:
         self._scope = scope
         self._image: MetadataImage | None = None
         self._sasl: NodeSasl | None = None
+        self._tls: dict[tuple[str, str], SslFactory] = {}
         self._listeners: dict[tuple[str, str], ListenerSecurity] = {}
         for listener in settings.listeners:
             self.of_listener(listener)
@@ -62,14 +66,33 @@ class NodeSecurity:
             self._sasl.credentials.image = image
             await self._sasl.keys_loaded()
 
-    def validate(self, settings: BrokerSettings) -> None:
-        """SecurityConfigError if `reconfigure` could not follow these settings."""
+    def validate(self, settings: BrokerSettings, altered_keys: Collection[str] = ()) -> None:
+        """SecurityConfigError if `reconfigure` could not follow these settings.
+
+        `altered_keys` are set by the change, be it to the values that they have.
+        """
+        present = {each.name: each.security_protocol for each in self._settings.listeners}
+        for name, _, _, protocol in settings.listeners:
+            if present.get(name, protocol) != protocol:
+                raise SecurityConfigError(
+                    f"Security protocol cannot be updated for existing listener {name}"
+                )
+            if protocol.endswith("SSL") and (name, protocol) not in self._tls:
+                _new_ssl_factory(settings, name, protocol)
+        for key in self._tls.keys() & _in_use(settings):
+            self._tls[key].renewed(settings, altered_keys)
         if any(each.security_protocol.startswith("SASL") for each in settings.listeners):
             self._node_sasl().validate(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:
         """The settings in effect; connections that are open keep what they have."""
         self._settings = settings
+        for key in self._listeners.keys() - _in_use(settings):
+            del self._listeners[key]  # one that comes back under its name begins anew
+            self._tls.pop(key, None)
+        altered = () if self._image is None else self._image.broker_configs(settings.node_id)
+        for factory in self._tls.values():
+            factory.reconfigure(settings, altered)
         try:
             if self._sasl is not None:
                 self._sasl.reconfigure(settings)
@@ -87,18 +110,32 @@ class NodeSecurity:
                 self._sasl.credentials.image = self._image
         return self._sasl
 
+    def _ssl_factory(self, name: str, protocol: str) -> SslFactory | None:
+        """One for a listener and for the connections to its likes: both are renewed together."""
+        if protocol.endswith("SSL") and (name, protocol) not in self._tls:
+            self._tls[name, protocol] = _new_ssl_factory(self._settings, name, protocol)
+        return self._tls.get((name, protocol))
+
     def _listener_security(self, name: str, protocol: str) -> ListenerSecurity:
-        _require_built(name, protocol)
+        tls = self._ssl_factory(name, protocol)
+        if tls is not None and not tls.contexts.stores.keys:
+            logger.warning("the listener %s has no key store: no handshake will succeed", name)
         sasl = self._node_sasl().of_listener(self._settings, name) if "SASL" in protocol else None
-        return ListenerSecurity(protocol, sasl)
+        return ListenerSecurity(protocol, sasl, tls)
 
     def _channel_builder(self, name: str) -> ChannelBuilder:
         protocol = security_protocols(self._settings)[name]
-        _require_built(name, protocol)
         login = self._node_sasl().login(self._settings, name) if "SASL" in protocol else None
-        return ChannelBuilder(login)
+        return ChannelBuilder(login, self._ssl_factory(name, protocol))
 
 
-def _require_built(name: str, protocol: str) -> None:
-    if protocol.endswith("SSL"):
-        raise SecurityConfigError(f"the listener {name} wants {protocol}: this version has no TLS")
+def _new_ssl_factory(settings: BrokerSettings, name: str, protocol: str) -> SslFactory:
+    from minikafka.security.tls.factory import SslFactory
+
+    return SslFactory(settings, name, protocol)
+
+
+def _in_use(settings: BrokerSettings) -> set[tuple[str, str]]:
+    """(name, protocol) of the node's listeners, and of the controllers' that it connects to."""
+    names = {*(each.name for each in settings.listeners), *settings.controller_listener_names}
+    return {found for found in security_protocols(settings).items() if found[0] in names}

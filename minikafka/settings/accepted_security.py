@@ -83,50 +83,20 @@ org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
     What checks tokens. Any class but Kafka's own ends the start.
 sasl.oauthbearer.scope.claim.name: string = scope
     The claim that holds the scope.
-ssl.allow.dn.changes: boolean = false
-    Whether a new certificate may carry another distinguished name.
-ssl.allow.san.changes: boolean = false
-    Whether a new certificate may carry other alternative names.
-ssl.cipher.suites: list =, per-broker
-    The cipher suites on offer. Empty: all that the TLS library offers.
-ssl.client.auth: string = none, required/requested/none, per-broker
-    Whether clients must, may or need not show a certificate.
-ssl.enabled.protocols: list = TLSv1.2,TLSv1.3, per-broker
-    The TLS versions on offer.
-ssl.endpoint.identification.algorithm: string = https, per-broker
-    How the name in a peer's certificate is checked. Empty: not at all.
 ssl.engine.factory.class: class = null, per-broker
     A Java class that makes TLS engines. Java classes cannot be loaded here.
-ssl.key.password: password = null, per-broker
-    The password of the private key.
 ssl.keymanager.algorithm: string = SunX509, per-broker
     Java's key manager. It means nothing here.
-ssl.keystore.certificate.chain: password = null, per-broker
-    The certificate chain itself, as PEM.
-ssl.keystore.key: password = null, per-broker
-    The private key itself, as PEM.
-ssl.keystore.location: string = null, per-broker
-    The file with this node's key and certificates.
-ssl.keystore.password: password = null, per-broker
-    The password of that file.
 ssl.keystore.type: string = JKS, per-broker
-    The format of that file.
-ssl.principal.mapping.rules: string = DEFAULT
-    Rules that shorten the names in certificates to user names.
+    The format of the key store. Here its content tells it.
 ssl.protocol: string = TLSv1.3, per-broker
-    The highest TLS version.
+    Java's kind of TLS context. The versions on offer are those of ssl.enabled.protocols.
 ssl.provider: string = null, per-broker
     Java's TLS provider. It means nothing here.
 ssl.secure.random.implementation: string = null, per-broker
     Java's random source for TLS. It means nothing here.
 ssl.trustmanager.algorithm: string = PKIX, per-broker
     Java's trust manager. It means nothing here.
-ssl.truststore.certificates: password = null, per-broker
-    The trusted certificates themselves, as PEM.
-ssl.truststore.location: string = null, per-broker
-    The file with the trusted certificates.
-ssl.truststore.password: password = null, per-broker
-    The password of that file.
 ssl.truststore.type: string = JKS, per-broker
-    The format of that file.
+    The format of the trust store. Here its content tells it.
 """

@@ -12,6 +12,7 @@ from minikafka.settings.listeners import Listener
 from minikafka.settings.node import NodeSettings
 from minikafka.settings.quorum import Voter
 from minikafka.settings.sasl import require_known_class
+from minikafka.settings.ssl import require_whole_pem
 
 __all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"]
 
@@ -52,6 +53,7 @@ class BrokerSettings(NodeSettings):
         given = with_node_and_broker_id(dict(values))
         if "process.roles" not in given:
             given = with_node_and_broker_id(standalone(given))
+        require_whole_pem(given)
         settings = cls()
         settings.originals = given
         settings.system_properties = system_properties or {}

@@ -18,6 +18,7 @@ from minikafka.settings.quorum import QuorumSettings
 from minikafka.settings.replication import ReplicationSettings
 from minikafka.settings.resources import client_metrics_settings, group_settings, limits
 from minikafka.settings.server import ServerSettings
+from minikafka.settings.ssl import SslSettings
 from minikafka.settings.topic import TopicSettings
 from minikafka.settings.transactions import TransactionSettings
 
@@ -37,7 +38,8 @@ keys of Apache Kafka 4.3; a `server.properties` written for Kafka works as it is
 - **Environment**: `KAFKA_LOG_RETENTION_MS` is `log.retention.ms`; `_` stands for a dot, `__` for an
   underscore, `___` for a hyphen, as in the image apache/kafka. `KAFKA_HOME`, `KAFKA_*_OPTS`,
   `KAFKA_CLUSTER_ID` and the like are ignored. `CLUSTER_ID` is the cluster that empty directories
-  are formatted for, where `--cluster-id` does not say.
+  are formatted for, where `--cluster-id` does not say. `KAFKA_SSL_…_FILENAME` and `…_CREDENTIALS`
+  name [stores and their passwords](security.md#stores).
 - **Values from elsewhere**: with `config.providers=env,file,dir` and Kafka's class for each, as in
   `config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider`, values
   take `${env:NAME}`, `${file:PATH:KEY}` from a properties file and `${dir:PATH:NAME}`, a whole
@@ -71,6 +73,7 @@ _DYNAMIC: Final = {None: "", "per-broker": "broker", "cluster-wide": "cluster"}
 _SECTIONS: Final = (
     ("The node and its topics", ServerSettings),
     ("Listeners and connections", ListenerSettings),
+    ("TLS", SslSettings),
     ("The metadata quorum", QuorumSettings),
     ("Logs", LogSettings),
     ("Replication and fetching", ReplicationSettings),

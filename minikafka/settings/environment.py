@@ -30,10 +30,19 @@ _SCRIPT_VARIABLES: Final = frozenset(
     }
 )
 
+#: variables of the images that name a file, and the key that gets its path or its content
+STORE_VARIABLES: Final = {
+    "KAFKA_SSL_KEYSTORE_FILENAME": "ssl.keystore.location",
+    "KAFKA_SSL_KEYSTORE_CREDENTIALS": "ssl.keystore.password",
+    "KAFKA_SSL_KEY_CREDENTIALS": "ssl.key.password",
+    "KAFKA_SSL_TRUSTSTORE_FILENAME": "ssl.truststore.location",
+    "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "ssl.truststore.password",
+}
+
 
 def key_of(variable: str) -> str | None:
     """The setting that an environment variable names; None when it is not meant as one."""
-    if not variable.startswith(PREFIX) or variable in _SCRIPT_VARIABLES:
+    if not variable.startswith(PREFIX) or variable in _SCRIPT_VARIABLES | STORE_VARIABLES.keys():
         return None
     if variable.endswith("_OPTS") or "LOG4J" in variable or variable.startswith("KAFKA_DEBUG_"):
         return None

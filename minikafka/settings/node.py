@@ -9,12 +9,14 @@ from minikafka.settings.quorum import QuorumSettings
 from minikafka.settings.replication import ReplicationSettings
 from minikafka.settings.sasl import SaslSettings
 from minikafka.settings.server import ServerSettings
+from minikafka.settings.ssl import SslSettings
 from minikafka.settings.transactions import TransactionSettings
 
 
 class NodeSettings(
     ServerSettings,
     ListenerSettings,
+    SslSettings,
     SaslSettings,
     QuorumSettings,
     LogSettings,

@@ -10,6 +10,7 @@ import pytest
 
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.sasl import SaslSettings
+from minikafka.settings.ssl import SslSettings
 from setting_effects import (
     connections,
     coordinators,
@@ -38,6 +39,8 @@ OF_LOGINS = {
     "connections.max.reauth.ms",
 }
 """They need listeners with SASL, which `simulation/sasl` has."""
+OF_TLS = SslSettings.declarations.keys()
+"""The simulation has no TLS; `unit/security/tls` shows what each of them does."""
 
 
 @pytest.mark.parametrize("name", PROBES)
@@ -64,7 +67,7 @@ def test_tuned_parts_hold_their_values():
 def test_none_is_forgotten():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
-        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS
+        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS, OF_TLS
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.ssl import SslSettings
 from minikafka.settings.topic import TopicSettings
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
@@ -75,6 +76,7 @@ ELSEWHERE = {
     "sasl.enabled.mechanisms",
     "sasl.jaas.config",
     "sasl.mechanism.inter.broker.protocol",
+    *(key for key, declared in SslSettings.declarations.items() if declared.dynamic),
     "transaction.partition.verification.enable",
 }
 

@@ -63,7 +63,7 @@ def validate_broker_config_change(
         after = (altered, own) if cluster_wide else (cluster, altered)
         settings = services.settings.with_dynamic(*after)
         require_steps(before, settings)
-        services.security.validate(settings)
+        services.security.validate(settings, [key for key, _, _ in changes])
     except SecurityConfigError as error:
         raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
     except SettingError as error:

@@ -154,6 +154,9 @@ class Relay(asyncio.Protocol):
     def is_closing(self) -> bool:
         return self._is_closing
 
+    def can_write_eof(self) -> bool:
+        return False
+
     def pause_reading(self) -> None:
         self._is_reading = False
 

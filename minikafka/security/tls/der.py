@@ -1,0 +1,72 @@
+"""As much of ASN.1's Distinguished Encoding Rules (X.690) as certificates and key stores need."""
+
+from typing import Final, NamedTuple
+
+OCTET_STRING: Final = 0x04
+OBJECT_IDENTIFIER: Final = 0x06
+SEQUENCE: Final = 0x30
+SET: Final = 0x31
+
+_LONG_TAG: Final = 0x1F
+_MORE: Final = 0x80
+_OID_MAX_BYTES: Final = 256
+
+
+class DerError(ValueError):
+    """Bytes are not the DER that they should be."""
+
+
+class Element(NamedTuple):
+    """One value; `encoded` is all of it: tag, length and `content`."""
+
+    tag: int
+    content: bytes
+    encoded: bytes
+
+    def children(self, tag: int = SEQUENCE) -> "list[Element]":
+        """The values within this one, which must have `tag`. Raises DerError."""
+        if self.tag != tag:
+            raise DerError(f"a value with tag {self.tag:#x} where {tag:#x} belongs")
+        found, position = [], 0
+        while position < len(self.content):
+            found.append(read_element(self.content, position))
+            position += len(found[-1].encoded)
+        return found
+
+    def pair(self) -> "tuple[Element, Element]":
+        """The two values of a sequence. Raises DerError."""
+        children = self.children()
+        if len(children) != 2:
+            raise DerError(f"{len(children)} values where two belong")
+        return children[0], children[1]
+
+    def oid(self) -> str:
+        """An object identifier in its dotted form. Raises DerError."""
+        content = self.content
+        is_whole = 0 < len(content) <= _OID_MAX_BYTES and not content[-1] & _MORE
+        if self.tag != OBJECT_IDENTIFIER or not is_whole:
+            raise DerError("no object identifier where one belongs")
+        arcs, arc = [], 0
+        for byte in content:
+            arc = arc << 7 | byte & ~_MORE
+            if not byte & _MORE:
+                arcs.append(arc)
+                arc = 0
+        first = min(arcs[0] // 40, 2)
+        return ".".join(map(str, (first, arcs[0] - 40 * first, *arcs[1:])))
+
+
+def read_element(data: bytes, position: int = 0) -> Element:
+    """The value that begins at `position`. Raises DerError."""
+    start = position + 2
+    if start > len(data):
+        raise DerError("a value is cut short")
+    tag, size = data[position:start]
+    if tag & _LONG_TAG == _LONG_TAG or size == _MORE:
+        raise DerError("a long tag, or a value without a length")
+    if size > _MORE:
+        start += size - _MORE
+        size = int.from_bytes(data[position + 2 : start])
+    if start + size > len(data):
+        raise DerError("a value is cut short")
+    return Element(tag, data[start : start + size], data[position : start + size])

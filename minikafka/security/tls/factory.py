@@ -1,0 +1,111 @@
+"""The TLS of one listener while a node runs (Kafka: SslFactory), renewed by KIP-226."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.tls.config import ssl_config
+from minikafka.security.tls.contexts import SslContexts
+from minikafka.security.tls.stores import read_stores
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from minikafka.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.security")
+
+
+class SslFactory:
+    """Owns `contexts`, with which the next connection to or from this listener begins."""
+
+    def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
+        """Raises SecurityConfigError."""
+        self._listener = listener
+        self._protocol = protocol
+        self._is_between_brokers = (
+            settings.is_broker and listener == settings.inter_broker_listener_name
+        )
+        config = ssl_config(settings, listener, protocol)
+        with self._naming_the_listener():
+            self.contexts = SslContexts(config, read_stores(config))
+            if self._is_between_brokers:
+                if not self.contexts.stores.keys:
+                    raise SecurityConfigError("it is the one between brokers, and has no key store")
+                self.contexts.require_handshake_with(self.contexts)
+        self._remark()
+
+    def renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
+        """The contexts that `settings` would give; nothing is changed. Raises SecurityConfigError.
+
+        Files are read again if a setting differs, or if one of this listener's is among the
+        `altered_keys`: to set a path once more is how a file that was overwritten is announced.
+        """
+        present = self.contexts
+        config = ssl_config(settings, self._listener, self._protocol)
+        prefix = f"listener.name.{self._listener.lower()}.ssl."
+        if config == present.config and not any(key.startswith(prefix) for key in altered_keys):
+            return present
+        with self._naming_the_listener():
+            stores = read_stores(config)
+            if (config, stores) == (present.config, present.stores):
+                return present
+            renewed = SslContexts(config, stores)
+            _require_compatible(present, renewed)
+            if self._is_between_brokers:  # the others are renewed before or after this one
+                present.require_handshake_with(renewed)
+                renewed.require_handshake_with(present)
+        return renewed
+
+    def reconfigure(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
+        """Take what `renewed` gives. What it refuses is logged, and does no harm."""
+        try:
+            renewed = self.renewed(settings, altered_keys)
+        except SecurityConfigError as error:
+            logger.error("%s; it goes on with the stores and settings that it had", error)
+            return
+        if renewed is not self.contexts:
+            self.contexts = renewed
+            logger.info("the listener %s has new TLS stores or settings", self._listener)
+            self._remark()
+
+    def _remark(self) -> None:
+        for remark in self.contexts.suites.remarks:
+            logger.warning("the listener %s: %s", self._listener, remark)
+
+    @contextmanager
+    def _naming_the_listener(self) -> Iterator[None]:
+        try:
+            yield
+        except SecurityConfigError as error:
+            raise SecurityConfigError(f"the listener {self._listener}: {error}") from None
+
+
+def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
+    """Clients and ACLs that knew the broker by its certificate must know it by the new one."""
+    before, after, config = present.stores, renewed.stores, renewed.config
+    if bool(before.keys) != bool(after.keys):
+        raise SecurityConfigError("a key store is neither added nor removed without a restart")
+    if after.trusted and not before.trusted:
+        raise SecurityConfigError("a trust store is not added without a restart")
+    if before.trusted and not after.trusted:  # it would trust all public authorities
+        raise SecurityConfigError("a trust store is not removed without a restart")
+    old, new = ([entry.chain[0] for entry in stores.keys] for stores in (before, after))
+    old_subjects, new_subjects = ({each.subject.lower() for each in own} for own in (old, new))
+    if old_subjects != new_subjects and not config.allow_dn_changes:
+        raise SecurityConfigError(
+            f"the new certificate is for {new[0].subject}, the present one for {old[0].subject} "
+            "(see ssl.allow.dn.changes)"
+        )
+    old_names, new_names = (
+        {n for each in own for n in each.alternative_names} for own in (old, new)
+    )
+    if not old_names <= new_names and not config.allow_san_changes:
+        raise SecurityConfigError(
+            "the new certificate lacks alternative names of the present one "
+            "(see ssl.allow.san.changes)"
+        )
