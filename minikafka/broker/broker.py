@@ -44,7 +44,9 @@ from minikafka.runtime.tasks import Scope
 from minikafka.security.errors import SecurityConfigError
 from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import ControllerServices
+from minikafka.settings.authorizer import require_known_authorizer
 from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.declare import SettingError
 
 logger = logging.getLogger("minikafka.broker")
 
@@ -55,6 +57,7 @@ RESIGN_TIMEOUT_S = 1.0
 _REASONS = (
     StartError,
     SecurityConfigError,
+    SettingError,
     ListenError,
     StorageError,
     LogDirectoryError,
@@ -135,6 +138,7 @@ class Broker:
         self._purgatory = Purgatory(loop)
         try:
             # Before anything is written.
+            require_known_authorizer(self._settings)
             self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
             await self._start()
         except _REASONS as error:

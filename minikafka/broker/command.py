@@ -28,8 +28,6 @@ from minikafka.settings.text_file import TextFileError
 
 USAGE_ERROR = 2
 
-_AUTHORIZER = "authorizer.class.name"
-
 _LOG = logging.getLogger("minikafka.settings")
 
 
@@ -57,7 +55,6 @@ def run_command(words: Sequence[str]) -> int:
         set_up_logging(settings.minikafka_log_level)
         _warn_of_unknown(loaded)
         _warn_of_open_references(loaded)
-        _warn_of_missing_authorizer(loaded)
         _warn_of_what_has_no_effect(settings)
         return run_broker(
             settings,
@@ -133,17 +130,6 @@ def _warn_of_open_references(loaded: Loaded) -> None:
         if "${" in value and key not in loaded.references:
             # Without the value: who writes ${ in a password may mean it.
             _LOG.warning("%s: ${…} is taken literally, no provider has such a value", key)
-
-
-def _warn_of_missing_authorizer(loaded: Loaded) -> None:
-    authorizer = loaded.values.get(_AUTHORIZER, "").strip()
-    if authorizer:
-        _LOG.warning(
-            "%s=%s: this version has no authorizer. NOBODY IS KEPT OUT: whoever can connect may do "
-            "everything",
-            _AUTHORIZER,
-            authorizer,
-        )
 
 
 def _warn_of_what_has_no_effect(settings: BrokerSettings) -> None:

@@ -22,6 +22,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.security.authorizer.rights import ALTER_CONFIGS, right_on_configs
 from minikafka.settings.alter import (
     Alteration,
     Operation,
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from minikafka.controller.state import ControllerState
     from minikafka.metadata.image import ConfigResource
     from minikafka.metadata.record_types import MetadataRecord
+    from minikafka.security.authorizer.caller import Caller
 
 _VALUE_MAX_BYTES = 32767
 
@@ -61,7 +63,8 @@ def incremental_alter_configs(
 
     response = incremental.IncrementalAlterConfigsResponse()
     new_result = incremental.AlterConfigsResourceResponse
-    return Decision(_alter_all(state, request, operations, response, new_result), response)
+    records = _alter_all(state, context.caller, request, operations, response, new_result)
+    return Decision(records, response)
 
 
 def alter_configs(
@@ -81,11 +84,13 @@ def alter_configs(
 
     response = replacing.AlterConfigsResponse()
     new_result = replacing.AlterConfigsResourceResponse
-    return Decision(_alter_all(state, request, operations, response, new_result), response)
+    records = _alter_all(state, context.caller, request, operations, response, new_result)
+    return Decision(records, response)
 
 
 def _alter_all(
     state: ControllerState,
+    caller: Caller,
     request: Any,
     operations: Callable[[Any], Sequence[Alteration]],
     response: Any,
@@ -100,6 +105,7 @@ def _alter_all(
         try:
             if counts[key] > 1:
                 raise _invalid_request("Each resource must appear at most once.")
+            caller.require(*right_on_configs(ALTER_CONFIGS, *key))
             records += _alter(state, resource, operations(resource))
         except KafkaError as error:
             result.error_code, result.error_message = error.code, _error_message(error)

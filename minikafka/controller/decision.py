@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from minikafka.replicated import decision
+from minikafka.security.authorizer.caller import THIS_NODE, Caller
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,10 +16,11 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class ControllerRequestContext(NamedTuple):
-    """The request's version, and the loop's time at which it is decided."""
+    """The request's version, the loop's time at which it is decided, and who has sent it."""
 
     version: int
     now_ms: int
+    caller: Caller = THIS_NODE
 
 
 class Decision(decision.Decision["Sequence[MetadataRecord]", ResponseT]):

@@ -18,6 +18,7 @@ from minikafka.protocol.messages.create_partitions import (
     CreatePartitionsTopicResult,
 )
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,7 +30,11 @@ if TYPE_CHECKING:
 
 RECORDS_PER_REQUEST = 10_000
 """All records of a request go into one batch, and the followers of the log fetch up to 8 MiB."""
-_WITHOUT_MESSAGE = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_SERVER_ERROR)
+_WITHOUT_MESSAGE = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.UNKNOWN_SERVER_ERROR,
+)
 
 
 def create_partitions(
@@ -46,6 +51,7 @@ def create_partitions(
         try:
             if len(wanted) > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
+            context.caller.require(Right.ALTER_TOPIC, name)
             added = _more_partitions(state, wanted[0], RECORDS_PER_REQUEST - len(records))
         except KafkaError as error:
             result.error_code = error.code

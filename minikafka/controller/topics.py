@@ -38,6 +38,7 @@ from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.security.authorizer.rights import Right
 from minikafka.settings.declare import SettingError
 from minikafka.settings.describe import describe_new_topic
 from minikafka.settings.topic import validate_topic_configs
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from minikafka.controller.state import ControllerState
     from minikafka.metadata.record_types import MetadataRecord
     from minikafka.metadata.topic_image import PartitionImage, TopicImage
+    from minikafka.security.authorizer.caller import Caller
 
 DEFAULT = -1
 
@@ -56,7 +58,7 @@ DEFAULT = -1
 def create_topics(
     state: ControllerState, request: CreateTopicsRequest, context: ControllerRequestContext
 ) -> Decision[CreateTopicsResponse]:
-    """New topics. Answers come in the order asked for, refused duplicates last."""
+    """New topics. Answers come in the order asked for, duplicates and denied ones last."""
     by_name: dict[str, list[CreatableTopic]] = {}
     for topic in request.topics:
         by_name.setdefault(topic.name, []).append(topic)
@@ -66,14 +68,38 @@ def create_topics(
         for name, asked in by_name.items()
         if len(asked) > 1
     ]
+    allowed = []
+    for asked in named_once:
+        if _may_create(context.caller, asked.name):
+            allowed.append(asked)
+        else:
+            denial = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
+            refused.append(_refusal(asked.name, denial))
     try:
-        _check_partition_count(state, named_once)
-        records, results = _new_topics(state, named_once)
+        _check_partition_count(state, allowed)
+        records, results = _new_topics(state, allowed)
     except KafkaError as error:
-        records, results = [], [_refusal(asked.name, error) for asked in named_once]
+        records, results = [], [_refusal(asked.name, error) for asked in allowed]
+    results = [_as_shown_to(context.caller, result) for result in results]
     if request.validate_only:
         records = []
     return Decision(records, CreateTopicsResponse(topics=results + refused))
+
+
+def _may_create(caller: Caller, name: str) -> bool:
+    return caller.may(Right.CREATE_IN_CLUSTER) or not caller.denial(Right.CREATE_TOPIC, name)
+
+
+def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
+    """Who may create a topic need not be allowed to see its configs (KIP-525)."""
+    if result.error_code or caller.may(Right.DESCRIBE_TOPIC_CONFIGS, result.name):
+        return result
+    return CreatableTopicResult(
+        name=result.name,
+        topic_id=result.topic_id,
+        error_message=None,
+        topic_config_error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    )
 
 
 def _check_partition_count(state: ControllerState, topics: list[CreatableTopic]) -> None:
@@ -264,7 +290,8 @@ def delete_topics(
         state_asked = DeleteTopicState(name=name, topic_id=topic_id)
         result = DeletableTopicResult(name=state_asked.name, topic_id=state_asked.topic_id)
         try:
-            topic = _topic_to_delete(state, state_asked, times[name, topic_id])
+            _check_naming(state_asked, times[name, topic_id])
+            topic = _topic_to_delete(state, context.caller, result)
         except KafkaError as error:
             result.error_code = error.code
             result.error_message = error.message
@@ -284,7 +311,7 @@ def delete_topics(
     return Decision(records, DeleteTopicsResponse(responses=responses))
 
 
-def _topic_to_delete(state: ControllerState, wanted: DeleteTopicState, times: int) -> TopicImage:
+def _check_naming(wanted: DeleteTopicState, times: int) -> None:
     if wanted.name is None and wanted.topic_id == ZERO_UUID:
         raise _invalid_request("Neither topic name nor id were specified.")
     if wanted.name is not None and wanted.topic_id != ZERO_UUID:
@@ -292,14 +319,30 @@ def _topic_to_delete(state: ControllerState, wanted: DeleteTopicState, times: in
     if times > 1:
         what = "name" if wanted.name is not None else "id"
         raise _invalid_request(f"Duplicate topic {what}.")
-    if wanted.name is None:
-        topic = state.image.topics_by_id.get(wanted.topic_id)
+
+
+def _topic_to_delete(
+    state: ControllerState, caller: Caller, result: DeletableTopicResult
+) -> TopicImage:
+    """The topic that `result` names; that gets its name if the caller may know it.
+
+    Who may not describe a name is not told whether it exists. Raises KafkaError 3, 29, 100.
+    """
+    may_delete_all = caller.may(Right.DELETE_IN_CLUSTER)
+    if result.name is None:
+        topic = state.image.topics_by_id.get(result.topic_id)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        return topic
-    topic = state.image.topics.get(wanted.name)
-    if topic is None:
-        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        if caller.may(Right.DESCRIBE_TOPIC, topic.name):
+            result.name = topic.name
+    else:
+        if not may_delete_all:
+            caller.require(Right.DESCRIBE_TOPIC, result.name)
+        topic = state.image.topics.get(result.name)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    if not may_delete_all:
+        caller.require(Right.DELETE_TOPIC, topic.name)
     return topic
 
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from minikafka.controller_server.quorum_controller import QuorumController
     from minikafka.protocol.types import Message
     from minikafka.quorum.manager import RaftManager
+    from minikafka.security.authorizer.caller import Caller
     from minikafka.settings.broker import BrokerSettings
 
 _LOG = logging.getLogger("minikafka.controller")
@@ -58,16 +59,16 @@ class NodeToControllerChannel:
         quorum.on_leader_change(lambda leader_id, epoch: self._leader_changed())
 
     async def handle(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None = None
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
-        """The active controller's response. `client_host`: the client who asks; None: this node.
+        """The active controller's response. `caller`: the client who asks; None: this node.
 
         KafkaError when it refuses the request as a whole, REQUEST_TIMED_OUT when no controller has
         answered in time, NOT_CONTROLLER once this node stops.
         """
         try:
             async with asyncio.timeout(_limit_s(request)):
-                return await self._retry_until_answered(request, version, client_id, client_host)
+                return await self._retry_until_answered(request, version, client_id, caller)
         except TimeoutError:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT) from None
 
@@ -83,12 +84,12 @@ class NodeToControllerChannel:
         self._leader_change.clear()
 
     async def _retry_until_answered(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None
     ) -> Message:
         backoff = Backoff(self._random, _FIRST_BACKOFF_MS, _LAST_BACKOFF_MS)
         while True:
             try:
-                return await self._try(request, version, client_id, client_host)
+                return await self._try(request, version, client_id, caller)
             except KafkaError as error:
                 if error.code is not ErrorCode.NOT_CONTROLLER or self._is_closed:
                     raise
@@ -102,17 +103,17 @@ class NodeToControllerChannel:
                     await self._leader_change.wait()
 
     async def _try(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None
     ) -> Message:
         if self._own is not None and self._quorum.is_leader:
-            return await self._own.handle(request, version, client_id)
+            return await self._own.handle(request, version, client_id, caller)
         remote = self._remote
         if remote is None:
             remote = self._remote = RemoteController(self._quorum, self._settings)
             if self._is_closed:
                 remote.close()
-        if client_host is not None:
-            return await remote.forward(request, version, client_id, client_host)
+        if caller is not None:
+            return await remote.forward(request, version, client_id, caller)
         return await remote.send(request, version)
 
 

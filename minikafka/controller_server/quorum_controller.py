@@ -13,11 +13,12 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Any
 
-from minikafka.controller.commands import COMMANDS, timeout_ms
+from minikafka.controller.commands import COMMANDS, require_rights, timeout_ms
 from minikafka.controller.decision import ControllerRequestContext
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.storage import StorageError, read_bootstrap
 from minikafka.runtime.tasks import fail_with
+from minikafka.security.authorizer.caller import THIS_NODE, Caller
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -132,13 +133,17 @@ class QuorumController:
     # -- deciding ---------------------------------------------------------------------------------
 
     async def handle(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None = None
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
         """Decide `request`; the response, once what was decided is committed and applied here.
 
-        KafkaError: the request is refused as a whole, NOT_CONTROLLER (41) when this node does not
-        lead, REQUEST_TIMED_OUT (7) when its own time-out is over first (it may still happen).
+        It goes by the rights of `caller`; None is this node. KafkaError: the request is refused as
+        a whole, NOT_CONTROLLER (41) when this node does not lead, REQUEST_TIMED_OUT (7) when its
+        own time-out is over first (it may still happen).
         """
+        caller = caller or THIS_NODE
+        if request.api_key in COMMANDS:
+            require_rights(request, caller)
         if not (self._is_active and self._quorum.is_leader):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller())
         limit_ms = timeout_ms(request)
@@ -147,7 +152,7 @@ class QuorumController:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT)
         if request.api_key not in COMMANDS:
             return await self._quorum.serve(request, version)
-        context = ControllerRequestContext(version, self._now_ms())
+        context = ControllerRequestContext(version, self._now_ms(), caller)
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision)

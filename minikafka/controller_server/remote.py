@@ -6,6 +6,7 @@ address; this node's own requests are sent directly.
 
 from __future__ import annotations
 
+import logging
 import socket
 from typing import TYPE_CHECKING, Any, Final
 
@@ -25,17 +26,16 @@ from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeRespon
 if TYPE_CHECKING:
     from minikafka.protocol.types import Message
     from minikafka.quorum.manager import RaftManager
+    from minikafka.security.authorizer.caller import Caller
     from minikafka.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.controller")
 
 _LIFECYCLE: Final = frozenset(
     {ApiKey.BROKER_REGISTRATION, ApiKey.BROKER_HEARTBEAT, ApiKey.CONTROLLER_REGISTRATION}
 )
 """They have a connection of their own: a heartbeat must not wait behind a client's request."""
 _PRINCIPAL_VERSION: Final = b"\0\0"
-_ANONYMOUS: Final = _PRINCIPAL_VERSION + encode(
-    DefaultPrincipalData(type="User", name="ANONYMOUS"), 0
-)
-"""The principal of every client of a PLAINTEXT listener."""
 _MAPPED_IPV4: Final = "::ffff:"
 _CORRELATION_IDS: Final = 1 << 31
 
@@ -69,7 +69,7 @@ class RemoteController:
         return response  # type: ignore[no-any-return]  # its class is only known by its key
 
     async def forward(
-        self, request: Message, version: int, client_id: str | None, client_host: str
+        self, request: Message, version: int, client_id: str | None, caller: Caller
     ) -> Message:
         """The response to a client's request, errors included."""
         key = ApiKey(request.api_key)
@@ -81,12 +81,17 @@ class RemoteController:
             client_id=client_id,
         )
         data = encode(header, request_header_version(key, version)) + encode(request, version)
+        principal = DefaultPrincipalData(**caller.principal._asdict())
         envelope = EnvelopeRequest(
             request_data=data,
-            request_principal=_ANONYMOUS,
-            client_host_address=_packed(client_host),
+            request_principal=_PRINCIPAL_VERSION + encode(principal, 0),
+            client_host_address=_packed(caller.host),
         )
         answer = await self._others.call(envelope, EnvelopeResponse, 0)
+        if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            # No right of the client's would help.
+            _LOG.error("%s was not forwarded: this node lacks CLUSTER_ACTION", key.name)
+            raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
         if answer.error_code:
             raise KafkaError(error_code(answer.error_code))
         inside = answer.response_data

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.caller import Caller
 
 if TYPE_CHECKING:
     from minikafka.network.exchange import Exchange
@@ -89,10 +90,16 @@ class NodeContext:
         """Who the client is."""
         return self.exchange.connection.principal
 
+    @property
+    def caller(self) -> Caller:
+        """The client, to be asked about its rights."""
+        connection = self.exchange.connection
+        return Caller(connection.principal, connection.peer[0], self.services.authorizer)
+
     async def ask_controller(self, request: Message) -> Message:
         """Have the active controller decide a client's request."""
         return await self.services.controller.handle(
-            request, self.version, self.client_id, self.client_host
+            request, self.version, self.client_id, self.caller
         )
 
 
@@ -110,3 +117,26 @@ class ControllerContext(NodeContext):
     __slots__ = ()
 
     services: ControllerServices
+
+
+class ForwardedContext(ControllerContext):
+    """A request inside an Envelope: it is the client's, and not the broker's who has brought it."""
+
+    __slots__ = ("_caller",)
+
+    def __init__(self, caller: Caller, *of_request: Any) -> None:
+        """`of_request`: what `NodeContext` takes."""
+        super().__init__(*of_request)
+        self._caller = caller
+
+    @property
+    def caller(self) -> Caller:
+        return self._caller
+
+    @property
+    def client_host(self) -> str:
+        return self._caller.host
+
+    @property
+    def principal(self) -> KafkaPrincipal:
+        return self._caller.principal

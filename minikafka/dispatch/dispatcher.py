@@ -17,6 +17,7 @@ from minikafka.network.exchange import Exchange
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.caller import THIS_NODE, Caller
 from minikafka.services.node_services import BrokerServices, ControllerServices
 
 Interceptor = Callable[[Api, Any, Any], None]
@@ -150,6 +151,10 @@ class _OwnRequest(RequestContext):
         self.version = api.max_version
         self.client_id = None
         self._on_response = on_response
+
+    @property
+    def caller(self) -> Caller:
+        return THIS_NODE
 
     def send_response(self, response: Message) -> None:
         """Hand the response over as it is."""

@@ -8,16 +8,20 @@ fault of ours: `error_response` logs it with its traceback and answers UNKNOWN_S
 API's own shape, as Kafka does, whether the handler failed at once, in a task or while its request
 was parked, or made a response that cannot be written. Only `ProtocolError`, a request that cannot
 be understood, closes the connection.
+
+No handler can be declared without the rights that its API takes (ADR 32).
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from importlib import import_module
-from typing import Any, TypeVar
+from operator import attrgetter
+from typing import Any, Final, TypeVar
 
 from minikafka.dispatch.context import NodeContext
+from minikafka.protocol.acls import CLUSTER_NAME, ResourceType
 from minikafka.protocol.apis import (
     ApiKey,
     request_class,
@@ -29,6 +33,7 @@ from minikafka.protocol.apis import (
 from minikafka.protocol.codec import decoder, encoder
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.rights import Right
 
 logger = logging.getLogger("minikafka.api")
 
@@ -40,7 +45,13 @@ Refusal = Callable[[Any, Any, KafkaError], Message | None]
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
-_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal]] = {}
+_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Right, ...]]] = {}
+_NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
+    ResourceType.CLUSTER: lambda request: CLUSTER_NAME,
+    ResourceType.GROUP: attrgetter("group_id"),
+    ResourceType.TRANSACTIONAL_ID: attrgetter("transactional_id"),
+}
+"""The resources of which a request is about one as a whole, and where it names that one."""
 
 
 def refuse_with_error_code(context: NodeContext, request: Message, error: KafkaError) -> Message:
@@ -53,21 +64,44 @@ def refuse_with_error_code(context: NodeContext, request: Message, error: KafkaE
 
 
 def handles(
-    *keys: ApiKey, refusal: Refusal = refuse_with_error_code
+    *keys: ApiKey,
+    refusal: Refusal = refuse_with_error_code,
+    needs: Sequence[Right] | None = None,
+    checks: Sequence[Right] = (),
 ) -> Callable[[Handler], Handler]:
     """Register the decorated function as its module's handler of `keys`.
 
     `refusal(context, request, error)` makes the response to a request that is refused as a whole.
     It may close the exchange instead and return None.
+
+    `needs` are the rights without which that happens before the handler is called: on the cluster,
+    or on the request's `group_id` or `transactional_id`. `checks` are those about which the handler
+    asks `context.caller` itself, for they concern single elements or have alternatives. An API that
+    is open to everybody says `needs=[]`.
     """
+    assert needs is not None or checks, f"{keys} must state the rights that it needs"
 
     def register(handler: Handler) -> Handler:
+        guarded = _guarded(handler, needs) if needs else handler
         for place in ((key, handler.__module__) for key in keys):
             assert place not in _registered, place
-            _registered[place] = (handler, refusal)
+            _registered[place] = (guarded, refusal, (*(needs or ()), *checks))
         return handler
 
     return register
+
+
+def _guarded(handler: Handler, needs: Sequence[Right]) -> Handler:
+    named = [(right, _NAMED_BY[right.resource_type]) for right in needs]
+
+    def guarded(context: NodeContext, request: Message) -> Result:
+        if context.services.authorizer is not None:
+            caller = context.caller
+            for right, name_in in named:
+                caller.require(right, name_in(request))
+        return handler(context, request)
+
+    return guarded
 
 
 def per_item(
@@ -106,15 +140,15 @@ def respond(context: NodeContext, request: Message, response: Message, refusal: 
 
 
 class Api:
-    """One served API: its handler, how a refused request is answered, its compiled codecs."""
+    """One served API: its handler, its `rights`, how a refusal looks, its compiled codecs."""
 
-    __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal")
+    __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal", "rights")
 
     def __init__(self, key: ApiKey, advertised: tuple[int, int], module: str) -> None:
         """`module` has the handler; it is loaded now."""
         import_module(module)
         self.key = key
-        self.handler, self.refusal = _registered[key, module]
+        self.handler, self.refusal, self.rights = _registered[key, module]
         # Produce is advertised from version 0, which only old librdkafka wants to see.
         self.min_version = max(advertised[0], valid_versions(key)[0])
         self.max_version = advertised[1]

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from minikafka.metadata.acl_image import AclImage
 from minikafka.metadata.broker_image import BrokerImage as BrokerImage
 from minikafka.metadata.broker_image import ControllerImage as ControllerImage
 from minikafka.metadata.broker_image import Endpoint as Endpoint
@@ -23,9 +24,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from uuid import UUID
 
-    from minikafka.protocol.records.metadata.access_control_entry_record import (
-        AccessControlEntryRecord,
-    )
     from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
     from minikafka.protocol.records.metadata.user_scram_credential_record import (
         UserScramCredentialRecord,
@@ -78,7 +76,7 @@ class MetadataImage:
         self.features: dict[str, int] = {}
         self.client_quotas: dict[QuotaEntity, dict[str, float]] = {}
         self.next_producer_id = 0
-        self.acls: dict[UUID, AccessControlEntryRecord] = {}
+        self.acls = AclImage()
         self.scram_credentials: dict[tuple[str, int], UserScramCredentialRecord] = {}
         self.delegation_tokens: dict[str, DelegationTokenRecord] = {}
         self.offset = -1
@@ -96,6 +94,7 @@ class MetadataImage:
         made.brokers = {broker_id: broker.copy() for broker_id, broker in self.brokers.items()}
         made.configs = {resource: values.copy() for resource, values in self.configs.items()}
         made.client_quotas = {who: quotas.copy() for who, quotas in self.client_quotas.items()}
+        made.acls = self.acls.copy()
         return made
 
     def replace_with(self, other: MetadataImage) -> None:

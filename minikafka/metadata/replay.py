@@ -252,13 +252,13 @@ def _broker_registration_change(
 def _access_control_entry(
     image: MetadataImage, record: access_control_entry_record.AccessControlEntryRecord
 ) -> None:
-    image.acls[record.id] = record
+    image.acls.add(record)
 
 
 def _remove_access_control_entry(
     image: MetadataImage, record: remove_access_control_entry_record.RemoveAccessControlEntryRecord
 ) -> None:
-    del image.acls[record.id]
+    image.acls.remove(record.id)
 
 
 def _nothing(image: MetadataImage, record: MetadataRecord) -> None:

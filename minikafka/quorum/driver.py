@@ -17,7 +17,7 @@ from collections import deque
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.peers import QuorumPeers
 from minikafka.quorum.request_handler import RaftRequestHandler
 from minikafka.quorum.storage import StorageError
@@ -85,6 +85,7 @@ class RaftDriver:
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
         self._events: deque[Event] = deque()
+        self._refused_by: set[int] = set()
         self._has_events = asyncio.Event()
         self._to_apply: deque[Apply] = deque()
         self._is_applying = False
@@ -149,6 +150,7 @@ class RaftDriver:
                     event = self._events.popleft()
                     if isinstance(event, ResponseReceived):
                         self._require_same_cluster(event)
+                        self._require_cluster_action(event)
                     self.step(event)
                 await self._has_events.wait()
         finally:
@@ -160,6 +162,22 @@ class RaftDriver:
                 f"{self._log.directory}: this node belongs to cluster {self._cluster_id}, but node "
                 f"{event.node_id} of its quorum does not."
             )
+
+    def _require_cluster_action(self, event: ResponseReceived) -> None:
+        """A node that is refused does not start; one that runs waits for its right to return."""
+        code = getattr(event.response, "error_code", 0)
+        if code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            self._refused_by.discard(event.node_id)
+            return
+        reason = (
+            "a controller refuses this node: its principal on the controllers' listener must be "
+            "in super.users there, or have CLUSTER_ACTION"
+        )
+        if self._node.initial_high_watermark < 0:
+            raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)
+        if event.node_id not in self._refused_by:
+            self._refused_by.add(event.node_id)
+            _LOG.error("%s", reason)
 
     def step(self, event: Event) -> None:
         """Step the machine and carry out its effects in their order: persist, send, apply."""

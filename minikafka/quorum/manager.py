@@ -144,6 +144,10 @@ class RaftManager:
     def log_end_offset(self) -> int:
         return self._log.log_end_offset
 
+    def has_caught_up(self) -> bool:
+        """Whether `image` has all that was committed before this node started."""
+        return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
+
     async def serve(self, request: Message, version: int) -> Message:
         """Answer another node of the quorum, or who asks or changes who votes in it."""
         assert self._driver is not None, "served once it is started"

@@ -199,6 +199,7 @@ class Follower:
         if data.records:
             assert isinstance(data.records, (bytes, bytearray, memoryview)), "it was received"
             self._append(memoryview(data.records))
+        quorum.learn_leaders_high_watermark(data.high_watermark)
         # Of what is not on disk here yet, the next fetch brings the high watermark again.
         quorum.update_high_watermark(min(data.high_watermark, quorum.flushed_offset))
         return not data.records

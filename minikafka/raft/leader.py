@@ -137,6 +137,7 @@ class Leader:
 
     def _update_high_watermark(self, state: LeaderState) -> None:
         if state.update_high_watermark(self._quorum.voters):
+            self._quorum.learn_leaders_high_watermark(state.high_watermark)
             self._quorum.update_high_watermark(state.high_watermark)
             self._complete_delayed_fetches()
 

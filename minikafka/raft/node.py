@@ -148,6 +148,11 @@ class RaftNode:
         return self._quorum.voter_set_history.voters_before(end_offset)
 
     @property
+    def initial_high_watermark(self) -> int:
+        """The first that a leader has told this node, or that it has reached as one; else -1."""
+        return self._quorum.initial_high_watermark
+
+    @property
     def high_watermark(self) -> int:
         """-1 while it is unknown: a new leader knows it when a record of its epoch is committed."""
         state = self.leader_state

@@ -97,6 +97,7 @@ class QuorumState:
         self.next_offset = log.log_end_offset
         self.flushed_offset = -1  # what a former process wrote need not be on disk yet
         self.high_watermark = UNKNOWN_OFFSET
+        self.initial_high_watermark = UNKNOWN_OFFSET
         self.endpoints: dict[int, tuple[str, int]] = {}
         self.effects = EffectsBuilder(election_state)
         self.resigned_epoch = -1
@@ -248,6 +249,11 @@ class QuorumState:
         self.next_offset = end_offset
         self.flushed_offset = min(self.flushed_offset, end_offset)
         self.voter_set_history.truncate(end_offset)
+
+    def learn_leaders_high_watermark(self, high_watermark: int) -> None:
+        """The first that is known has all below it that was committed before this node started."""
+        if self.initial_high_watermark == UNKNOWN_OFFSET:
+            self.initial_high_watermark = high_watermark
 
     def update_high_watermark(self, high_watermark: int) -> None:
         if high_watermark > self.high_watermark:

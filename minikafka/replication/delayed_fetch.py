@@ -2,7 +2,7 @@
 
 It is answered at once when it finds `min.bytes`, or an error while reading, or that it must go to
 another broker; else it waits in the purgatory for a change of one of its partitions. Names that
-could not be resolved wait beside those that could.
+could not be resolved, or may not be read, wait beside the others.
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ if TYPE_CHECKING:
 FetchResults = list[tuple["PartitionFetch", "PartitionRead | KafkaError"]]
 _Reads = list[tuple["PartitionFetch", "PartitionRead | KafkaError | None"]]
 
-UNRESOLVED = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
+UNRESOLVED = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+)
 
 
 class DelayedFetch:

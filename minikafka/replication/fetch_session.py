@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, next_epoch
+from minikafka.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION, next_epoch
 from minikafka.replication.fetched_partitions import (
     CONSUMER,
     FetchedPartitions,
@@ -26,9 +26,19 @@ IDLE_EVICTION_MS = 120_000
 
 
 class FetchSession(FetchedPartitions):
-    """Partitions that are known from one request to the next, and watched all the time."""
+    """Partitions that are known from one request to the next, and watched all the time.
 
-    __slots__ = ("broker_epoch", "epoch", "last_used_ms", "uses_topic_ids")
+    With an authorizer it has an `owner`, whose rights were checked under `acl_generation`.
+    """
+
+    __slots__ = (
+        "acl_generation",
+        "broker_epoch",
+        "epoch",
+        "last_used_ms",
+        "owner",
+        "uses_topic_ids",
+    )
 
     def __init__(
         self, session_id: int, *, replica_id: int, uses_topic_ids: bool, now_ms: int
@@ -38,6 +48,8 @@ class FetchSession(FetchedPartitions):
         self.session_id = session_id
         self.epoch = 1
         self.broker_epoch = -1
+        self.owner: object = None
+        self.acl_generation: object = None
         self.uses_topic_ids = uses_topic_ids
         self.last_used_ms = now_ms
 
@@ -87,6 +99,19 @@ class FetchSessionCache:
         """A session, as it is."""
         return self._by_id.get(session_id)
 
+    def guard(self, request: FetchRequest, params: FetchParams) -> None:
+        """With an authorizer, before `partitions_of`: another's session is as good as unknown, and
+        a change of the ACLs counts for all partitions of one's own.
+        """
+        session = self._by_id.get(request.session_id)
+        if session is None:
+            return
+        if session.owner != params.owner:
+            request.session_id = NO_SESSION
+        elif session.acl_generation is not (generation := _acl_generation(params)):
+            session.acl_generation = generation
+            session.resolve_again()
+
     def partitions_of(
         self, request: FetchRequest, params: FetchParams, by_id: bool, now_ms: int
     ) -> tuple[FetchedPartitions, bool]:
@@ -105,6 +130,8 @@ class FetchSessionCache:
         created = None
         if epoch == INITIAL_EPOCH:
             created = self.create(replica_id=replica_id, uses_topic_ids=by_id, now_ms=now_ms)
+        if created is not None:
+            created.owner, created.acl_generation = params.owner, _acl_generation(params)
         partitions = created or FetchedPartitions(replica_id)
         partitions.update(request.topics)
         return partitions, False
@@ -163,3 +190,7 @@ class FetchSessionCache:
                     self.remove(session.session_id)
                     return True
         return False
+
+
+def _acl_generation(params: FetchParams) -> object:
+    return None if params.consumer is None else params.consumer.acl_generation

@@ -109,6 +109,14 @@ class FetchedPartitions:
             self._watchers(fetch.partition).pop(self, None)
             fetch.partition = None
 
+    def resolve_again(self) -> None:
+        """Have the next read look every partition up anew."""
+        for fetch in self.entries.values():
+            if fetch.partition is not None:
+                self._watchers(fetch.partition).pop(self, None)
+                fetch.partition = None
+        self.dirty.update(self.entries)
+
     def _watchers(self, partition: Partition) -> dict[Any, Any]:
         return partition.watchers if self.replica_id == CONSUMER else partition.replica_watchers
 

@@ -18,11 +18,13 @@ from minikafka.replication.leader.follower_state import UNKNOWN
 from minikafka.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.replication.partition import NO_EPOCH, Partition
 from minikafka.runtime.disk import FileRegion
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.metadata.image import MetadataImage
     from minikafka.replication.fetched_partitions import PartitionFetch
     from minikafka.replication.replica_manager import ReplicaManager
+    from minikafka.security.authorizer.caller import Caller
     from minikafka.settings.broker import BrokerSettings
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
@@ -35,7 +37,8 @@ _AT_ONCE_BYTES: Final = 128 << 10
 class FetchParams:
     """What a fetch says besides its partitions, and who sends it.
 
-    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`).
+    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`). With an
+    authorizer, `consumer` needs READ on each topic, and `owner` tells whose sessions may be used.
     """
 
     api_version: int
@@ -46,6 +49,8 @@ class FetchParams:
     broker_epoch: int = NO_EPOCH
     reads_committed: bool = False
     rack: str = ""
+    consumer: Caller | None = None
+    owner: object = None
 
 
 @dataclass(slots=True)
@@ -92,12 +97,12 @@ class PartitionReader:
         """Read a partition for an answer that has `answer_bytes` of others already; None when there
         is nothing new.
 
-        Raises KafkaError: 1 offset, 3, 100, 103 unknown, 6 not the leader, 74, 75 epoch, 2, 56
-        storage.
+        Raises KafkaError: 1 offset, 3, 100, 103 unknown, 29 denied, 6 not the leader, 74, 75
+        epoch, 2, 56 storage.
         """
         partition = fetch.partition
         if partition is None or partition.retired:
-            partition = self._resolve(fetch, params.api_version)
+            partition = self._resolve(fetch, params)
         if fetch.current_leader_epoch != partition.leader_epoch:
             partition.check_epoch(fetch.current_leader_epoch)
         if params.replica_id != CONSUMER:
@@ -119,19 +124,21 @@ class PartitionReader:
         read.aborted = log.aborted_transactions(offset, end)
         return read
 
-    def _resolve(self, fetch: PartitionFetch, api_version: int) -> Partition:
-        """Find the replica of a fetch.
+    def _resolve(self, fetch: PartitionFetch, params: FetchParams) -> Partition:
+        """Find the replica of a fetch, if it may be read.
 
         A fetch by id learns its topic's name once and keeps it, as in Kafka: when the topic is
         deleted, its session hears of an unknown topic (3), or of another one of that name (103).
         """
         fetch.partition = None
-        if api_version >= _VERSION_OF_TOPIC_IDS:
+        if params.api_version >= _VERSION_OF_TOPIC_IDS:
             topic = self._image.topics_by_id.get(fetch.topic_id)
             if topic is not None:
                 fetch.topic = topic.name
             elif not fetch.topic:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if params.consumer is not None:
+            params.consumer.require(Right.READ_TOPIC, fetch.topic)
         partition = self.replicas.partition(fetch.topic, fetch.index)
         if fetch.topic_id.int not in (0, partition.topic_id.int):
             raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID)

@@ -27,6 +27,7 @@ from minikafka.settings.accepted import accepted_settings
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
+    from minikafka.security.authorizer.caller import Caller
     from minikafka.services.controller import Controller
     from minikafka.settings.broker import BrokerSettings
 
@@ -44,21 +45,26 @@ class AutoTopicCreationManager:
         self._scope = scope
         self._inflight: dict[str, None] = {}
 
-    def create_topics(self, names: Sequence[str], client_id: str | None) -> None:
-        """Start the creation of these topics, in the name of the client that asked for them."""
+    def create_topics(
+        self, names: Sequence[str], client_id: str | None, caller: Caller | None = None
+    ) -> None:
+        """Start the creation of these topics: with the rights of `caller`, who has asked for them,
+        or as this node's own for a coordinator.
+        """
         fresh = [name for name in names if name not in self._inflight]
         if fresh:
             self._inflight.update(dict.fromkeys(fresh))
-            self._scope.spawn(self._create(fresh, client_id), f"create topics {', '.join(fresh)}")
+            creation = self._create(fresh, client_id, caller)
+            self._scope.spawn(creation, f"create topics {', '.join(fresh)}")
 
-    async def _create(self, names: list[str], client_id: str | None) -> None:
+    async def _create(self, names: list[str], client_id: str | None, caller: Caller | None) -> None:
         request = CreateTopicsRequest(
             topics=[creatable_topic(name, self._settings) for name in names],
             timeout_ms=self._settings.request_timeout_ms,
         )
         version = valid_versions(ApiKey.CREATE_TOPICS)[1]
         try:
-            response = await self._controller.handle(request, version, client_id)
+            response = await self._controller.handle(request, version, client_id, caller)
         except KafkaError as error:
             # There is no response to put it in: the client was told that the topic is unknown.
             logger.warning("topics %s were not created: %s", ", ".join(names), error)

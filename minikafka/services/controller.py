@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.caller import Caller
 
 
 class Controller(Protocol):
@@ -15,10 +16,10 @@ class Controller(Protocol):
     """
 
     async def handle(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None = None
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
         """Decide `request` and return its response message.
 
-        `client_host` is the address of the client whose request this is; None: our own.
+        `caller` is the client whose request this is, and by whose rights it goes; None: our own.
         """
         ...

@@ -11,6 +11,8 @@ from minikafka.coordinators.runtime.interfaces import BrokerParts
 from minikafka.replication.appending import RecordAppender
 from minikafka.replication.reading import PartitionReader
 from minikafka.replication.transaction_verification import TransactionVerification
+from minikafka.security.authorizer.standard_authorizer import StandardAuthorizer
+from minikafka.services.audit_log import AuditLog
 from minikafka.services.auto_creation import AutoTopicCreationManager
 from minikafka.services.departed_brokers import DepartedBrokers
 from minikafka.services.producer_ids import ProducerIdManager
@@ -56,6 +58,15 @@ class NodeServices:
         self.random = random
         self.scope = scope
         self.loop = loop
+        self.authorizer: StandardAuthorizer | None = None
+        if settings.authorizer_class_name:
+            self.authorizer = StandardAuthorizer(
+                settings, image, is_loaded=self.has_caught_up, audit=AuditLog(loop.time)
+            )
+
+    def has_caught_up(self) -> bool:
+        """Whether `image` has all from before this start. A broker gets its services only then."""
+        return True
 
     @property
     def node_id(self) -> int:
@@ -73,6 +84,10 @@ class ControllerServices(NodeServices):
         """`of_node`: what `NodeServices` takes."""
         super().__init__(**of_node)
         self.quorum = quorum
+
+    def has_caught_up(self) -> bool:
+        """The controllers' listener is open from the start: the quorum needs it."""
+        return self.quorum.has_caught_up()
 
 
 class BrokerServices(NodeServices):

@@ -3,13 +3,6 @@
 from typing import Final
 
 TABLE: Final = """\
-authorizer.class.name: string =
-    The authorizer. Empty: everybody may do everything. Here everybody may in any case, and a node
-    that has one configured warns of it when it starts.
-super.users: string =, internal
-    Principals that the standard authorizer never refuses, separated by semicolons.
-allow.everyone.if.no.acl.found: boolean = false, internal
-    What the standard authorizer says where no ACL applies.
 principal.builder.class: class = \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per-broker
     What derives principals from connections. Any class but Kafka's own ends the start.

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from minikafka.settings.authorizer import AuthorizerSettings
 from minikafka.settings.groups import GroupSettings
 from minikafka.settings.listeners import ListenerSettings
 from minikafka.settings.log import LogSettings
@@ -23,6 +24,7 @@ class NodeSettings(
     ReplicationSettings,
     GroupSettings,
     TransactionSettings,
+    AuthorizerSettings,
 ):
     """One attribute per key, dots as underscores."""
 

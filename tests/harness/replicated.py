@@ -241,7 +241,7 @@ class Gateway:
         self._node = node
 
     async def handle(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None = None
+        self, request: Message, version: int, client_id: str | None, caller: object = None
     ) -> Message:
         assert isinstance(request, AlterPartitionRequest)
         await asyncio.sleep(self._world.controller_delay_s)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from minikafka.settings.authorizer import AuthorizerSettings
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.sasl import SaslSettings
 from minikafka.settings.ssl import SslSettings
@@ -39,6 +40,8 @@ OF_LOGINS = {
     "connections.max.reauth.ms",
 }
 """They need listeners with SASL, which `simulation/sasl` has."""
+OF_RIGHTS = set(AuthorizerSettings.declarations)
+"""They need several principals, which `simulation/rights` has."""
 OF_TLS = SslSettings.declarations.keys()
 """The simulation has no TLS; `unit/security/tls` shows what each of them does."""
 
@@ -67,7 +70,7 @@ def test_tuned_parts_hold_their_values():
 def test_none_is_forgotten():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
-        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS, OF_TLS
+        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS, OF_RIGHTS, OF_TLS
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")

@@ -1,71 +1,68 @@
 """DescribeAcls (key 29), CreateAcls (30), DeleteAcls (31), each v1-3: KIP-140, KIP-290.
 
-This version has no authorizer, and says so as a Kafka without one does (SECURITY_DISABLED). A
-filter or binding with a value that stands for "unknown" closes the connection, whoever authorizes.
+Any node describes what its image has; changes are the controller's (`controller/acls.py`). Without
+an authorizer the answer is SECURITY_DISABLED. A filter or binding with a value that stands for
+"unknown" closes the connection.
 """
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from typing import Final
 
+from minikafka.api.controller.commands import refuse_command
 from minikafka.dispatch.context import NodeContext
 from minikafka.dispatch.handlers import handles
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
-from minikafka.protocol.messages.create_acls import (
-    AclCreationResult,
-    CreateAclsRequest,
-    CreateAclsResponse,
+from minikafka.protocol.messages.create_acls import CreateAclsRequest
+from minikafka.protocol.messages.delete_acls import DeleteAclsRequest
+from minikafka.protocol.messages.describe_acls import (
+    AclDescription,
+    DescribeAclsRequest,
+    DescribeAclsResource,
+    DescribeAclsResponse,
 )
-from minikafka.protocol.messages.delete_acls import (
-    DeleteAclsFilter,
-    DeleteAclsFilterResult,
-    DeleteAclsRequest,
-    DeleteAclsResponse,
-)
-from minikafka.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
+from minikafka.protocol.types import Message
+from minikafka.security.authorizer.acl_filter import AclFilter, matching_acls
+from minikafka.security.authorizer.rights import Right
 
-# Everything that these enumerations of Kafka have, but their UNKNOWN (0).
-_RESOURCE_TYPES: Final = range(1, 8)
-_PATTERN_TYPES: Final = range(1, 5)
-_OPERATIONS: Final = range(1, 16)
-_PERMISSIONS: Final = range(1, 4)
+_RESOURCE_TYPES: Final = frozenset(ResourceType)
+_PATTERN_TYPES: Final = frozenset(PatternType)
+_OPERATIONS: Final = frozenset(AclOperation)
+_PERMISSIONS: Final = frozenset(PermissionType)
 
 
-def refuse_creations(
-    context: NodeContext, request: CreateAclsRequest, error: KafkaError
-) -> CreateAclsResponse:
-    """The error at every binding."""
-    code, message = int(error.code), error.message
-    return CreateAclsResponse(
-        results=[
-            AclCreationResult(error_code=code, error_message=message) for _ in request.creations
-        ]
-    )
-
-
-def refuse_deletions(
-    context: NodeContext, request: DeleteAclsRequest, error: KafkaError
-) -> DeleteAclsResponse:
-    """The error at every filter."""
-    code, message = int(error.code), error.message
-    return DeleteAclsResponse(
-        filter_results=[
-            DeleteAclsFilterResult(error_code=code, error_message=message) for _ in request.filters
-        ]
-    )
-
-
-@handles(ApiKey.DESCRIBE_ACLS)
+@handles(ApiKey.DESCRIBE_ACLS, needs=[Right.DESCRIBE_CLUSTER])
 def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> DescribeAclsResponse:
-    """Raises `KafkaError` 54."""
+    """The ACLs that match, by resource pattern. Raises `KafkaError` 54."""
     _check_filter(request)
-    raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
+    if context.services.authorizer is None:
+        raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
+    by_pattern: dict[tuple[int, str, int], list[AclDescription]] = {}
+    for acl in matching_acls(context.services.image.acls, request):
+        by_pattern.setdefault((acl.resource_type, acl.resource_name, acl.pattern_type), []).append(
+            AclDescription(
+                principal=acl.principal,
+                host=acl.host,
+                operation=acl.operation,
+                permission_type=acl.permission_type,
+            )
+        )
+    return DescribeAclsResponse(
+        resources=[
+            DescribeAclsResource(
+                resource_type=kind, resource_name=name, pattern_type=pattern, acls=acls
+            )
+            for (kind, name, pattern), acls in by_pattern.items()
+        ]
+    )
 
 
-@handles(ApiKey.CREATE_ACLS, refusal=refuse_creations)
-def create_acls(context: NodeContext, request: CreateAclsRequest) -> CreateAclsResponse:
-    """Raises `KafkaError` 54."""
+@handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[Message]:
+    """Have the active controller decide."""
     for creation in request.creations:
         _check_known(
             creation.resource_type,
@@ -73,18 +70,18 @@ def create_acls(context: NodeContext, request: CreateAclsRequest) -> CreateAclsR
             creation.operation,
             creation.permission_type,
         )
-    raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")
+    return context.ask_controller(request)
 
 
-@handles(ApiKey.DELETE_ACLS, refusal=refuse_deletions)
-def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> DeleteAclsResponse:
-    """Raises `KafkaError` 54."""
+@handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> Awaitable[Message]:
+    """Have the active controller decide."""
     for wanted in request.filters:
         _check_filter(wanted)
-    raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")
+    return context.ask_controller(request)
 
 
-def _check_filter(wanted: DescribeAclsRequest | DeleteAclsFilter) -> None:
+def _check_filter(wanted: AclFilter) -> None:
     _check_known(
         wanted.resource_type_filter,
         wanted.pattern_type_filter,

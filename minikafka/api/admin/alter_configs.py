@@ -26,6 +26,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
+from minikafka.security.authorizer.rights import ALTER_CONFIGS, Right
 from minikafka.settings.alter import Alteration, Operation
 
 Outcome = tuple[int, str | None]
@@ -56,7 +57,7 @@ def refuse_replacement(
     )
 
 
-@handles(ApiKey.INCREMENTAL_ALTER_CONFIGS, refusal=refuse_changes)
+@handles(ApiKey.INCREMENTAL_ALTER_CONFIGS, refusal=refuse_changes, checks=ALTER_CONFIGS)
 async def incremental_alter_configs(
     context: RequestContext, request: incremental.IncrementalAlterConfigsRequest
 ) -> incremental.IncrementalAlterConfigsResponse:
@@ -75,7 +76,7 @@ async def incremental_alter_configs(
     )
 
 
-@handles(ApiKey.ALTER_CONFIGS, refusal=refuse_replacement)
+@handles(ApiKey.ALTER_CONFIGS, refusal=refuse_replacement, checks=ALTER_CONFIGS)
 async def alter_configs(
     context: RequestContext, request: replacing.AlterConfigsRequest
 ) -> replacing.AlterConfigsResponse:
@@ -147,6 +148,9 @@ def _check(
     if len({key for key, _, _ in operations}) < len(operations):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
     kind, name = _key(resource)
+    if kind in (BROKER_RESOURCE, BROKER_LOGGER_RESOURCE):
+        # Before the controller would: the checks below open files and tell of this broker.
+        context.caller.require(Right.ALTER_CLUSTER_CONFIGS)
     if kind == BROKER_LOGGER_RESOURCE and with_loggers:
         check_node(context, name)
         check_changes(operations)

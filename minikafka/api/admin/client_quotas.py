@@ -17,6 +17,7 @@ from minikafka.protocol.messages.describe_client_quotas import (
     EntryData,
     ValueData,
 )
+from minikafka.security.authorizer.rights import Right
 
 _EXACT: Final = 0
 _DEFAULT: Final = 1
@@ -34,7 +35,11 @@ def refuse_description(
     )
 
 
-@handles(ApiKey.DESCRIBE_CLIENT_QUOTAS, refusal=refuse_description)
+@handles(
+    ApiKey.DESCRIBE_CLIENT_QUOTAS,
+    refusal=refuse_description,
+    needs=[Right.DESCRIBE_CLUSTER_CONFIGS],
+)
 def describe_client_quotas(
     context: RequestContext, request: DescribeClientQuotasRequest
 ) -> DescribeClientQuotasResponse:

@@ -16,13 +16,14 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 
-@handles(ApiKey.DESCRIBE_CLUSTER)
+@handles(ApiKey.DESCRIBE_CLUSTER, checks=[Right.DESCRIBE_CLUSTER])
 def describe_cluster(
     context: RequestContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
-    """List the brokers.
+    """List the brokers, to anybody: only the authorized operations take a right.
 
     Raises `KafkaError` 114 when controllers are asked for on a broker's listener, 115 for an
     endpoint type that does not exist.
@@ -43,6 +44,6 @@ def describe_cluster(
             for broker, (host, port) in listed
         ],
         cluster_authorized_operations=cluster_operations(
-            asked=request.include_cluster_authorized_operations
+            context.caller, asked=request.include_cluster_authorized_operations
         ),
     )

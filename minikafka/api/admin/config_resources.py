@@ -25,9 +25,10 @@ from minikafka.protocol.messages.list_config_resources import (
     ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 
-@handles(ApiKey.LIST_CONFIG_RESOURCES)
+@handles(ApiKey.LIST_CONFIG_RESOURCES, needs=[Right.DESCRIBE_CLUSTER_CONFIGS])
 def list_config_resources(
     context: RequestContext, request: ListConfigResourcesRequest
 ) -> ListConfigResourcesResponse:

@@ -32,6 +32,7 @@ from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
+from minikafka.security.authorizer.rights import DESCRIBE_CONFIGS, right_on_configs
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.describe import (
     ConfigEntry,
@@ -58,7 +59,7 @@ def refuse_configs(
     )
 
 
-@handles(ApiKey.DESCRIBE_CONFIGS, refusal=refuse_configs)
+@handles(ApiKey.DESCRIBE_CONFIGS, refusal=refuse_configs, checks=DESCRIBE_CONFIGS)
 def describe_configs(
     context: NodeContext, request: DescribeConfigsRequest
 ) -> DescribeConfigsResponse:
@@ -75,6 +76,7 @@ def describe_configs(
             resource.resource_name,
             resource.configuration_keys,
         )
+        context.caller.require(*right_on_configs(DESCRIBE_CONFIGS, kind, name))
         same: tuple[Any, ...] = (kind, name, *(keys or ()))
         if kind == TOPIC_RESOURCE:
             same = (kind, frozenset(_topic_configs(context, name).items()), *(keys or ()))

@@ -12,9 +12,10 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 
-@handles(ApiKey.DESCRIBE_CLUSTER)
+@handles(ApiKey.DESCRIBE_CLUSTER, needs=[Right.ALTER_CLUSTER])
 def describe_cluster(
     context: ControllerContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
@@ -38,6 +39,6 @@ def describe_cluster(
             if endpoint.name == context.listener
         ],
         cluster_authorized_operations=cluster_operations(
-            asked=request.include_cluster_authorized_operations
+            context.caller, asked=request.include_cluster_authorized_operations
         ),
     )

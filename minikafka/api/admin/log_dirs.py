@@ -27,6 +27,7 @@ from minikafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
 )
+from minikafka.security.authorizer.rights import Right
 
 _WITH_TOP_LEVEL_ERROR = 3
 _MOVABLE_NAME_LENGTH_MAX = 255 - len("-2147483647..-future") - 32
@@ -36,14 +37,14 @@ _MOVABLE_NAME_LENGTH_MAX = 255 - len("-2147483647..-future") - 32
 def refuse_description(
     context: RequestContext, request: DescribeLogDirsRequest, error: KafkaError
 ) -> DescribeLogDirsResponse:
-    """The error of the whole; before v3 at every directory of this broker."""
-    if context.version >= _WITH_TOP_LEVEL_ERROR:
+    """The error of the whole; before v3 at every directory, for who may know of them."""
+    if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Right.DESCRIBE_CLUSTER.denial:
         return DescribeLogDirsResponse(error_code=int(error.code))
     paths = context.services.settings.log_dirs
     return DescribeLogDirsResponse(results=[_failed(path, error) for path in paths])
 
 
-@handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description)
+@handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
 def describe_log_dirs(
     context: RequestContext, request: DescribeLogDirsRequest
 ) -> DescribeLogDirsResponse:
@@ -133,7 +134,7 @@ def refuse_moves(
     return _moved(request, lambda path, topic, index: int(error.code))
 
 
-@handles(ApiKey.ALTER_REPLICA_LOG_DIRS, refusal=refuse_moves)
+@handles(ApiKey.ALTER_REPLICA_LOG_DIRS, refusal=refuse_moves, needs=[Right.ALTER_CLUSTER])
 def alter_replica_log_dirs(
     context: RequestContext, request: AlterReplicaLogDirsRequest
 ) -> AlterReplicaLogDirsResponse:

@@ -18,6 +18,7 @@ from minikafka.protocol.messages.describe_producers import (
     TopicRequest,
     TopicResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 
 def refuse_producers(
@@ -35,7 +36,7 @@ def refuse_producers(
     )
 
 
-@handles(ApiKey.DESCRIBE_PRODUCERS, refusal=refuse_producers)
+@handles(ApiKey.DESCRIBE_PRODUCERS, refusal=refuse_producers, checks=[Right.READ_TOPIC])
 def describe_producers(
     context: RequestContext, request: DescribeProducersRequest
 ) -> DescribeProducersResponse:
@@ -53,6 +54,8 @@ def _partitions(context: RequestContext, topic: TopicRequest) -> list[PartitionR
     whole_topic: KafkaError | None = None
     if reason is not None:
         whole_topic = KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)
+    elif denial := context.caller.denial(Right.READ_TOPIC, topic.name):
+        whole_topic = denial
     elif topic.name not in context.services.image.topics:
         whole_topic = KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     if whole_topic is not None:

@@ -24,6 +24,7 @@ from minikafka.protocol.messages.describe_quorum import (
 from minikafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from minikafka.protocol.types import Message
 from minikafka.quorum.description import refuse_partitions
+from minikafka.security.authorizer.rights import Right
 
 
 def refuse_description(
@@ -38,7 +39,7 @@ def refuse_description(
     return refuse_partitions(request, code)
 
 
-@handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description)
+@handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
 async def describe_quorum(context: NodeContext, request: DescribeQuorumRequest) -> Message:
     """Have the active controller tell."""
     return await context.ask_controller(request)
@@ -55,8 +56,12 @@ def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> 
     return refusal  # type: ignore[no-any-return]  # the class is known by its key alone
 
 
-@handles(ApiKey.ADD_RAFT_VOTER, refusal=refuse_change)
-@handles(ApiKey.REMOVE_RAFT_VOTER, refusal=refuse_change)
+@handles(
+    ApiKey.ADD_RAFT_VOTER,
+    ApiKey.REMOVE_RAFT_VOTER,
+    refusal=refuse_change,
+    needs=[Right.ALTER_CLUSTER],
+)
 async def change_voters(
     context: NodeContext, request: AddRaftVoterRequest | RemoveRaftVoterRequest
 ) -> Message:

@@ -25,6 +25,7 @@ from minikafka.protocol.messages.delete_records import (
 )
 from minikafka.replication.leader.follower_state import low_watermark
 from minikafka.replication.partition import Partition
+from minikafka.security.authorizer.rights import Right
 from minikafka.services.node_services import BrokerServices
 
 _NO_OFFSET = -1
@@ -48,7 +49,7 @@ def refuse_deletion(
     )
 
 
-@handles(ApiKey.DELETE_RECORDS, refusal=refuse_deletion)
+@handles(ApiKey.DELETE_RECORDS, refusal=refuse_deletion, checks=[Right.DELETE_TOPIC])
 async def delete_records(
     context: RequestContext, request: DeleteRecordsRequest
 ) -> DeleteRecordsResponse | None:
@@ -85,7 +86,8 @@ async def delete_records(
 def _delete(
     context: RequestContext, topic: str, wanted: DeleteRecordsPartition, deleted: list[Wait]
 ) -> DeleteRecordsPartitionResult:
-    """Raises `KafkaError`: 1, 3, 6, 17 internal topic, 44 when records are only compacted."""
+    """Raises `KafkaError`: 1, 3, 6, 17 internal topic, 29, 44 when records are only compacted."""
+    context.caller.require(Right.DELETE_TOPIC, topic)
     if topic in INTERNAL_TOPICS:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     services = context.services

@@ -15,9 +15,25 @@ from minikafka.protocol.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 )
+from minikafka.security.authorizer.rights import Right
 
 
-@handles(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
+def refuse_description(
+    context: NodeContext, request: DescribeUserScramCredentialsRequest, error: KafkaError
+) -> DescribeUserScramCredentialsResponse:
+    """The error of the whole, and once more for each user, whom Kafka does not name here."""
+    return DescribeUserScramCredentialsResponse(
+        error_code=int(error.code),
+        error_message=error.message,
+        results=[_unknown("", error) for _ in request.users or ()],
+    )
+
+
+@handles(
+    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
+    refusal=refuse_description,
+    needs=[Right.DESCRIBE_CLUSTER],
+)
 def describe_user_scram_credentials(
     context: NodeContext, request: DescribeUserScramCredentialsRequest
 ) -> DescribeUserScramCredentialsResponse:

@@ -7,12 +7,12 @@ next request goes on.
 
 from __future__ import annotations
 
-from minikafka.api.authorized_operations import ALL_TOPIC_OPERATIONS
 from minikafka.api.discovery.listener_view import ListenerView
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
+from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_topic_partitions import (
@@ -22,6 +22,7 @@ from minikafka.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 )
+from minikafka.security.authorizer.rights import Right
 
 
 def refuse_description(
@@ -36,11 +37,13 @@ def refuse_description(
     )
 
 
-@handles(ApiKey.DESCRIBE_TOPIC_PARTITIONS, refusal=refuse_description)
+@handles(
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS, refusal=refuse_description, checks=[Right.DESCRIBE_TOPIC]
+)
 def describe_topic_partitions(
     context: RequestContext, request: DescribeTopicPartitionsRequest
 ) -> DescribeTopicPartitionsResponse:
-    """Describe the topics asked for (none: all), from the cursor on.
+    """Describe the topics asked for (none: all that the client may see), from the cursor on.
 
     Raises `KafkaError` 42 for a cursor that is below 0 or at a topic that is not asked for.
     """
@@ -55,11 +58,21 @@ def describe_topic_partitions(
         request.response_partition_limit,
         context.services.settings.max_request_partition_size_limit,
     )
+    caller = context.caller
+    wanted = sorted(name for name in names if name >= start_topic)
     page = _Page(ListenerView(context), max(1, limit))
-    for name in sorted(name for name in names if name >= start_topic):
+    for name in (name for name in wanted if caller.may(Right.DESCRIBE_TOPIC, name)):
         first = start_index if name == start_topic else 0
         if not page.add(name, image.topics.get(name), first):
             break
+    topics = page.response.topics
+    for topic in topics:
+        topic.topic_authorized_operations = caller.authorized_operations(
+            ResourceType.TOPIC, topic.name or ""
+        )
+    for name in wanted if request.topics else ():
+        if denial := caller.denial(Right.DESCRIBE_TOPIC, name):
+            topics.append(DescribeTopicPartitionsResponseTopic(error_code=denial.code, name=name))
     return page.response
 
 
@@ -100,7 +113,6 @@ class _Page:
             topic_id=topic.topic_id,
             is_internal=topic.name in INTERNAL_TOPICS,
             partitions=[self._partition(index, topic.partitions[index]) for index in indexes],
-            topic_authorized_operations=ALL_TOPIC_OPERATIONS,
         )
 
     def _partition(
@@ -123,6 +135,4 @@ def _unknown(name: str) -> DescribeTopicPartitionsResponseTopic:
     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     if illegal_name_reason(name) is not None:
         code = ErrorCode.INVALID_TOPIC_EXCEPTION
-    return DescribeTopicPartitionsResponseTopic(
-        error_code=int(code), name=name, topic_authorized_operations=ALL_TOPIC_OPERATIONS
-    )
+    return DescribeTopicPartitionsResponseTopic(error_code=int(code), name=name)

@@ -43,7 +43,7 @@ def refuse_api_versions(
     return response
 
 
-@handles(ApiKey.API_VERSIONS, refusal=refuse_api_versions)
+@handles(ApiKey.API_VERSIONS, refusal=refuse_api_versions, needs=[])
 def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersionsResponse:
     """List the served APIs by key; raises `KafkaError` 42 for a software name that is none."""
     if context.version >= _VERSION_OF_SOFTWARE_NAMES:

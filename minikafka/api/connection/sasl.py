@@ -17,13 +17,13 @@ from minikafka.protocol.messages.sasl_authenticate import (
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 
-@handles(ApiKey.SASL_HANDSHAKE)
+@handles(ApiKey.SASL_HANDSHAKE, needs=[])
 def sasl_handshake(context: NodeContext, request: SaslHandshakeRequest) -> SaslHandshakeResponse:
     """Raises `KafkaError` 34."""
     raise KafkaError(ErrorCode.ILLEGAL_SASL_STATE)
 
 
-@handles(ApiKey.SASL_AUTHENTICATE)
+@handles(ApiKey.SASL_AUTHENTICATE, needs=[])
 def sasl_authenticate(
     context: NodeContext, request: SaslAuthenticateRequest
 ) -> SaslAuthenticateResponse:

@@ -33,7 +33,12 @@ def refuse_command(context: NodeContext, request: Message, error: KafkaError) ->
     return response  # type: ignore[no-any-return]  # the class is known by its key alone
 
 
-@handles(*COMMANDS, refusal=refuse_command)
 async def ask_controller(context: NodeContext, request: Message) -> Message:
     """The active controller's answer; KafkaError when it refuses the request as a whole."""
     return await context.ask_controller(request)
+
+
+for _key, _command in COMMANDS.items():
+    # The controller judges them: a broker's ACLs may lag behind.
+    _rights = [*(_command.needs or ()), *_command.checks]
+    handles(_key, refusal=refuse_command, needs=[], checks=_rights)(ask_controller)

@@ -9,10 +9,11 @@ it; any other error is inside, where the client expects it.
 from __future__ import annotations
 
 from collections.abc import Awaitable
+from ipaddress import ip_address
 from struct import Struct
 
 from minikafka.api.served_apis import SERVED_BY_CONTROLLER
-from minikafka.dispatch.context import ControllerContext
+from minikafka.dispatch.context import ControllerContext, ForwardedContext
 from minikafka.dispatch.handlers import Api, handles
 from minikafka.protocol.apis import ADVERTISED_CONTROLLER, FORWARDED, ApiKey
 from minikafka.protocol.codec import decode
@@ -20,42 +21,52 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.headers import RequestHeader
 from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
 from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.types import Buffer, Message
+from minikafka.security.authorizer.caller import Caller
+from minikafka.security.authorizer.rights import Right
 
 _key_and_version = Struct(">hh").unpack_from
 _ADDRESS_SIZES = (4, 16)
 _PRINCIPAL_VERSION_BYTES = 2
 
 
-@handles(ApiKey.ENVELOPE)
+@handles(ApiKey.ENVELOPE, needs=[Right.CLUSTER_ACTION])
 def open_envelope(
     context: ControllerContext, request: EnvelopeRequest
 ) -> Awaitable[EnvelopeResponse]:
-    """Serve the request inside. Raises `KafkaError` 41, 42 for what must not come this way, 97."""
-    _check_principal(request.request_principal)
+    """Serve the request inside, with the rights of the client that it names.
+
+    Raises `KafkaError` 41, 42 for what must not come this way, 97.
+    """
+    principal = _principal(request.request_principal)
     if len(request.client_host_address) not in _ADDRESS_SIZES:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Failed to parse client host address")
+    host = str(ip_address(bytes(request.client_host_address)))
+    caller = Caller(principal, host, context.services.authorizer)
     try:
-        api, inner, inside = _unpack(context, request.request_data)
+        api, inner, inside = _unpack(context, caller, request.request_data)
     except ProtocolError as error:
         raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
     return _serve(api, inner, inside)
 
 
-def _check_principal(principal: Buffer | None) -> None:
-    """Nobody is refused anything without an authorizer, but it must be one of ours."""
+def _principal(principal: Buffer | None) -> KafkaPrincipal:
     try:
         if principal is None:
             raise ProtocolError("no principal")
-        decode(DefaultPrincipalData, 0, principal, _PRINCIPAL_VERSION_BYTES)
+        data, _ = decode(DefaultPrincipalData, 0, principal, _PRINCIPAL_VERSION_BYTES)
     except ProtocolError as error:
         raise KafkaError(
             ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE,
             "Failed to deserialize client principal from the envelope",
         ) from error
+    return KafkaPrincipal(data.type, data.name, data.token_authenticated)
 
 
-def _unpack(context: ControllerContext, data: Buffer) -> tuple[Api, ControllerContext, Message]:
+def _unpack(
+    context: ControllerContext, caller: Caller, data: Buffer
+) -> tuple[Api, ControllerContext, Message]:
     if len(data) < 4:
         raise ProtocolError("an envelope without a request")
     number, version = _key_and_version(data)
@@ -70,7 +81,8 @@ def _unpack(context: ControllerContext, data: Buffer) -> tuple[Api, ControllerCo
     decode_request, encode, request_header, response_header = api.codec(version)
     header, position = decode(RequestHeader, request_header, data)
     request, _ = decode_request(data, position)
-    inner = ControllerContext(
+    inner = ForwardedContext(
+        caller,
         context.services,
         context.exchange,
         key,

@@ -11,6 +11,7 @@ from minikafka.dispatch.context import ControllerContext
 from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.rights import Right
 
 
 @handles(
@@ -20,6 +21,7 @@ from minikafka.protocol.types import Message
     ApiKey.END_QUORUM_EPOCH,
     ApiKey.FETCH_SNAPSHOT,
     ApiKey.UPDATE_RAFT_VOTER,
+    needs=[Right.CLUSTER_ACTION],
 )
 async def ask_quorum(context: ControllerContext, request: Message) -> Message:
     """Have this node's part of the quorum answer; a Fetch may be parked there."""

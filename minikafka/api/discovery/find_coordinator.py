@@ -20,6 +20,7 @@ from minikafka.protocol.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
@@ -50,7 +51,11 @@ def refuse(
     return _response(context, refused)
 
 
-@handles(ApiKey.FIND_COORDINATOR, refusal=refuse)
+@handles(
+    ApiKey.FIND_COORDINATOR,
+    refusal=refuse,
+    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TRANSACTIONAL_ID, Right.CLUSTER_ACTION],
+)
 def find_coordinator(
     context: RequestContext, request: FindCoordinatorRequest
 ) -> FindCoordinatorResponse:
@@ -68,16 +73,21 @@ def _keys(context: RequestContext, request: FindCoordinatorRequest) -> list[str]
 
 
 def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
-    """Raises KafkaError 15 (none so far), 42 (no key of that type)."""
+    """Raises KafkaError 15 (none so far), 30, 31, 53, 42 (no key of that type)."""
     if key_type == KeyType.SHARE:
         if context.version < _SHARE_SINCE or len(key.split(":")) != 3:
             raise KafkaError(ErrorCode.INVALID_REQUEST)
+        context.caller.require(Right.CLUSTER_ACTION)
         # This version runs no share coordinator.
         raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
     services = context.services
-    coordinators: CoordinatorRuntime[Any] = (
-        services.transactions if key_type == KeyType.TRANSACTION else services.groups
-    )
+    coordinators: CoordinatorRuntime[Any]
+    if key_type == KeyType.TRANSACTION:
+        context.caller.require(Right.DESCRIBE_TRANSACTIONAL_ID, key)
+        coordinators = services.transactions
+    else:
+        context.caller.require(Right.DESCRIBE_GROUP, key)
+        coordinators = services.groups
     topic, index = coordinators.topic, coordinators.partition_for(key)
     if index is None:
         services.auto_topic_creation.create_topics([topic], context.client_id)

@@ -8,22 +8,22 @@ id (KIP-516) · v13 a top-level error.
 A topic that nobody knows is created on the way, unless the request or `auto.create.topics.enable`
 says no. Creation is not waited for: the client is told that the topic is unknown, asks again some
 moments later, and finds it.
+
+A topic that the client may not describe is left out of the list of all; asked for by name, it is
+refused whether it exists or not.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable
+from uuid import UUID
 
-from minikafka.api.authorized_operations import (
-    ALL_TOPIC_OPERATIONS,
-    NOT_ASKED,
-    cluster_operations,
-)
+from minikafka.api.authorized_operations import cluster_operations
 from minikafka.api.discovery.listener_view import ListenerView, alive_controller_id
 from minikafka.api.discovery.topic_metadata import TopicMetadata
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
-from minikafka.metadata.image import TopicImage
+from minikafka.metadata.image import MetadataImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -36,6 +36,10 @@ from minikafka.protocol.messages.metadata import (
 )
 from minikafka.protocol.types import ZERO_UUID, EncodedArray
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.security.authorizer.caller import Caller
+from minikafka.security.authorizer.rights import Right
+
+_Answers = list[TopicImage | MetadataResponseTopic]
 
 _VERSION_OF_NULL_FOR_ALL = 1
 _VERSION_OF_TOPICS_BY_ID = 12
@@ -56,7 +60,16 @@ def refuse_metadata(
     )
 
 
-@handles(ApiKey.METADATA, refusal=refuse_metadata)
+@handles(
+    ApiKey.METADATA,
+    refusal=refuse_metadata,
+    checks=[
+        Right.DESCRIBE_TOPIC,
+        Right.CREATE_TOPIC,
+        Right.CREATE_IN_CLUSTER,
+        Right.DESCRIBE_CLUSTER,
+    ],
+)
 def metadata(
     context: RequestContext, request: MetadataRequest
 ) -> MetadataResponse | Awaitable[MetadataResponse]:
@@ -64,8 +77,9 @@ def metadata(
 
     Raises `KafkaError` 42 for topic ids before v12, -1 for a topic with neither name nor id.
     """
-    operations = ALL_TOPIC_OPERATIONS if request.include_topic_authorized_operations else NOT_ASKED
-    topics, answers = TopicMetadata(context, operations), _topics(context, request, operations)
+    with_operations = request.include_topic_authorized_operations
+    topics, answers = TopicMetadata(context, with_operations), _topics(context, request)
+    _create_missing(context, request, answers)
     steps = topics.prepare(each for each in answers if isinstance(each, TopicImage))
     if not next(steps, False):
         return _response(context, request, topics.view, topics.encode(answers))
@@ -74,9 +88,8 @@ def metadata(
         for _ in steps:
             await yield_to_loop()
         # The response is of one moment: what has changed meanwhile is encoded now.
-        request.allow_auto_topic_creation = False
-        current = TopicMetadata(context, operations)
-        encoded = current.encode(_topics(context, request, operations))
+        current = TopicMetadata(context, with_operations)
+        encoded = current.encode(_topics(context, request))
         return _response(context, request, current.view, encoded)
 
     return respond_when_prepared()
@@ -95,39 +108,69 @@ def _response(
         controller_id=alive_controller_id(context),
         topics=topics,
         cluster_authorized_operations=cluster_operations(
-            asked=request.include_cluster_authorized_operations
+            context.caller, asked=request.include_cluster_authorized_operations
         ),
     )
 
 
-def _topics(
-    context: RequestContext, request: MetadataRequest, operations: int
-) -> list[TopicImage | MetadataResponseTopic]:
-    """Known topics in the order asked for, unknown ids before them and unknown names behind."""
-    image = context.services.image
+def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
+    """Known topics in the order asked for; before them unknown ids, behind them the refused."""
+    image, caller = context.services.image, context.caller
     asked = request.topics
     if asked is None or (not asked and context.version < _VERSION_OF_NULL_FOR_ALL):
-        return list(image.topics.values())
+        describe = Right.DESCRIBE_TOPIC
+        return [topic for name, topic in image.topics.items() if caller.may(describe, name)]
     _check_names(context, asked)
-    unknown: list[MetadataResponseTopic] = []
-    names: Iterable[str]
     topic_ids = dict.fromkeys(t.topic_id for t in asked if t.topic_id != ZERO_UUID)
     if topic_ids:
         # One id in a request means that all of it goes by id; names are not looked at.
-        by_id = image.topics_by_id
-        names = [by_id[topic_id].name for topic_id in topic_ids if topic_id in by_id]
-        unknown = [
-            MetadataResponseTopic(
-                error_code=int(ErrorCode.UNKNOWN_TOPIC_ID), name=None, topic_id=topic_id
-            )
-            for topic_id in topic_ids
-            if topic_id not in by_id
-        ]
+        answers = [_by_id(image, caller, topic_id) for topic_id in topic_ids]
     else:
+        creates = _creates(context, request)
         names = dict.fromkeys(topic.name for topic in asked if topic.name is not None)
-    known = [image.topics[name] for name in names if name in image.topics]
-    missing = [name for name in names if name not in image.topics]
-    return [*unknown, *known, *_missing(context, missing, request, operations)]
+        answers = [_by_name(image, caller, name, creates) for name in names]
+    return sorted(answers, key=_place)
+
+
+def _place(answer: TopicImage | MetadataResponseTopic) -> int:
+    if isinstance(answer, TopicImage):
+        return 1
+    if answer.error_code == ErrorCode.UNKNOWN_TOPIC_ID:
+        return 0
+    return 3 if answer.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED else 2
+
+
+def _by_id(
+    image: MetadataImage, caller: Caller, topic_id: UUID
+) -> TopicImage | MetadataResponseTopic:
+    topic = image.topics_by_id.get(topic_id)
+    if topic is None:
+        code = ErrorCode.UNKNOWN_TOPIC_ID
+    elif denial := caller.denial(Right.DESCRIBE_TOPIC, topic.name):
+        code = denial.code
+    else:
+        return topic
+    return MetadataResponseTopic(error_code=int(code), name=None, topic_id=topic_id)
+
+
+def _by_name(
+    image: MetadataImage, caller: Caller, name: str, creates: bool
+) -> TopicImage | MetadataResponseTopic:
+    """The topic; else it is denied (29), illegal (17), or unknown (3) and perhaps to be created."""
+    topic = image.topics.get(name)
+    denial = caller.denial(Right.DESCRIBE_TOPIC, name)
+    if not denial and topic is None and creates and not caller.may(Right.CREATE_IN_CLUSTER):
+        denial = caller.denial(Right.CREATE_TOPIC, name)
+    if denial:
+        return MetadataResponseTopic(error_code=int(denial.code), name=name)
+    if topic is not None:
+        return topic
+    code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    if illegal_name_reason(name) is not None:
+        code = ErrorCode.INVALID_TOPIC_EXCEPTION
+    return MetadataResponseTopic(
+        error_code=int(code), name=name, is_internal=name in INTERNAL_TOPICS
+    )
 
 
 def _check_names(context: RequestContext, asked: list[MetadataRequestTopic]) -> None:
@@ -140,27 +183,17 @@ def _check_names(context: RequestContext, asked: list[MetadataRequestTopic]) -> 
             raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
 
-def _missing(
-    context: RequestContext, names: list[str], request: MetadataRequest, operations: int
-) -> list[MetadataResponseTopic]:
-    """Names without a topic: illegal (17), or unknown (3), in which case it may be created."""
-    answers = []
-    creatable = []
-    for name in names:
-        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-        if illegal_name_reason(name) is not None:
-            code = ErrorCode.INVALID_TOPIC_EXCEPTION
-        else:
-            creatable.append(name)
-        answers.append(
-            MetadataResponseTopic(
-                error_code=int(code),
-                name=name,
-                is_internal=name in INTERNAL_TOPICS,
-                topic_authorized_operations=operations,
-            )
-        )
-    settings = context.services.settings
-    if creatable and settings.auto_create_topics_enable and request.allow_auto_topic_creation:
-        context.services.auto_topic_creation.create_topics(creatable, context.client_id)
-    return answers
+def _creates(context: RequestContext, request: MetadataRequest) -> bool:
+    return context.services.settings.auto_create_topics_enable and request.allow_auto_topic_creation
+
+
+def _create_missing(context: RequestContext, request: MetadataRequest, answers: _Answers) -> None:
+    missing = [
+        answer.name or ""
+        for answer in answers
+        if isinstance(answer, MetadataResponseTopic)
+        and answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    ]
+    if missing and _creates(context, request):
+        creation = context.services.auto_topic_creation
+        creation.create_topics(missing, context.client_id, context.caller)

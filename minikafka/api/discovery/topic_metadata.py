@@ -16,6 +16,7 @@ from minikafka.api.discovery.listener_view import NO_LEADER, ListenerView
 from minikafka.dispatch.context import RequestContext
 from minikafka.metadata.image import PartitionImage, TopicImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
+from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.encoding import compile_element_encoder
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.metadata import (
@@ -26,6 +27,8 @@ from minikafka.protocol.messages.metadata import (
 from minikafka.protocol.types import EncodedArray
 
 _VERSION_OF_LISTENER_ERRORS = 6
+_VERSION_OF_TAGS = 9
+_UNSEEN = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _WORK_PER_STEP = 2000
 """About 1 ms, counted in partitions that are the same as the one before."""
 _WORK_OF_FINDING = 2
@@ -48,20 +51,21 @@ class _Alike(NamedTuple):
 class TopicMetadata:
     """The topics as one request sees them: in its version, with the brokers of its listener.
 
-    Requests that see them alike share the encoded topics, in `services.encoded_topics`.
+    Requests that see them alike share the encoded topics, in `services.encoded_topics`. Nothing
+    there depends on who asks: the authorized operations are put in afterwards.
     """
 
-    def __init__(self, context: RequestContext, operations: int) -> None:
+    def __init__(self, context: RequestContext, with_operations: bool) -> None:
         self.view = ListenerView(context)
         self._context = context
-        self._operations = operations
+        self._with_operations = with_operations
         self._alike: dict[tuple[int, ...], _Alike] = {}
         self._encode_topic, self._encode_partition = (
             compile_element_encoder(MetadataResponse, element, context.version)
             for element in (MetadataResponseTopic, MetadataResponsePartition)
         )
         variants, topics = context.services.encoded_topics, context.services.image.topics
-        self._variant = context.version, operations, self.view.fingerprint()
+        self._variant = context.version, self.view.fingerprint()
         known = variants.pop(self._variant, {})
         if len(known) > len(topics):
             known = {name: known[name] for name in known if name in topics}
@@ -74,13 +78,27 @@ class TopicMetadata:
         encoded = EncodedArray()
         for answer in answers:
             if isinstance(answer, MetadataResponseTopic):
-                self._encode_topic(answer, encoded.append)
-                continue
-            if not self._is_known(answer):
-                for _ in self.prepare([answer]):
-                    pass
-            encoded.append(self._known[answer.name][1])
+                data, is_seen = self._encoded(answer), answer.error_code not in _UNSEEN
+            else:
+                if not self._is_known(answer):
+                    for _ in self.prepare([answer]):
+                        pass
+                data, is_seen = self._known[answer.name][1], True
+            if self._with_operations and is_seen:
+                data = self._put_operations(data, answer.name or "")
+            encoded.append(data)
         return encoded
+
+    def _encoded(self, answer: MetadataResponseTopic) -> bytes:
+        encoded: list[bytes] = []
+        self._encode_topic(answer, encoded.append)
+        return encoded[0]
+
+    def _put_operations(self, topic: bytes, name: str) -> bytes:
+        """They are the last field of an encoded topic, before its count of tags if it has one."""
+        operations = self._context.caller.authorized_operations(ResourceType.TOPIC, name)
+        end = len(topic) - (self._context.version >= _VERSION_OF_TAGS)
+        return topic[: end - 4] + operations.to_bytes(4) + topic[end:]
 
     def prepare(self, topics: Iterable[TopicImage]) -> Iterator[bool]:
         """Encode the topics that have changed; yields True wherever others should get a turn.
@@ -106,16 +124,15 @@ class TopicMetadata:
                 if work >= _WORK_PER_STEP:
                     work = 0
                     yield True
-                    if self.view.fingerprint() != self._variant[2]:
+                    if self.view.fingerprint() != self._variant[1]:
                         return
             answer = MetadataResponseTopic(
                 name=topic.name,
                 topic_id=topic.topic_id,
                 is_internal=topic.name in INTERNAL_TOPICS,
                 partitions=partitions,
-                topic_authorized_operations=self._operations,
             )
-            self._known[topic.name] = topic, self.encode([answer])[0]
+            self._known[topic.name] = topic, self._encoded(answer)
 
     def _encode_like(self, partition: PartitionImage) -> _Alike:
         encoded: list[bytes] = []

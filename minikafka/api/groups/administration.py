@@ -6,12 +6,12 @@ Each broker knows the groups that it coordinates; administrators ask all of them
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from minikafka.api.authorized_operations import Operation
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.coordinator_responses import CombinedResponse
 from minikafka.dispatch.handlers import handles, refuse_with_error_code
+from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.delete_groups import (
@@ -30,29 +30,21 @@ from minikafka.protocol.messages.list_groups import (
     ListGroupsResponse,
 )
 from minikafka.protocol.types import Message
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 
-ALL_GROUP_OPERATIONS: Final = sum(
-    1 << operation
-    for operation in (
-        Operation.READ,
-        Operation.DELETE,
-        Operation.DESCRIBE,
-        Operation.DESCRIBE_CONFIGS,
-        Operation.ALTER_CONFIGS,
-    )
-)
-
-
 _MESSAGE_SINCE = 6
 
 
-@handles(ApiKey.LIST_GROUPS)
+@handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
 def list_groups(context: RequestContext, request: ListGroupsRequest) -> None:
-    """Every group of this broker; all of it fails while one partition is loading."""
+    """Every group of this broker that the client may describe, or all if it may describe the
+    cluster. All of it fails while one partition is loading.
+    """
+    caller = context.caller
     coordinators = list(context.services.groups.contexts())
 
     def combine(parts: list[list[ListedGroup] | KafkaError]) -> Message:
@@ -61,6 +53,10 @@ def list_groups(context: RequestContext, request: ListGroupsRequest) -> None:
             if isinstance(part, KafkaError):
                 return refuse_with_error_code(context, request, part)
             response.groups.extend(part)
+        if not caller.may(Right.DESCRIBE_CLUSTER):
+            response.groups = [
+                g for g in response.groups if caller.may(Right.DESCRIBE_GROUP, g.group_id)
+            ]
         return response
 
     whole = CombinedResponse(context, request, refuse_with_error_code, len(coordinators), combine)
@@ -89,24 +85,28 @@ def refuse_descriptions(
     )
 
 
-@handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions)
+@handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
 def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> None:
     """Each group by itself."""
+    caller = context.caller
 
     def combine(described: list[DescribedGroup]) -> DescribeGroupsResponse:
         if request.include_authorized_operations:
             for group in described:
                 if not group.error_code:
-                    group.authorized_operations = ALL_GROUP_OPERATIONS
+                    group.authorized_operations = caller.authorized_operations(
+                        ResourceType.GROUP, group.group_id
+                    )
         return DescribeGroupsResponse(groups=described)
 
     whole = CombinedResponse(context, request, refuse_descriptions, len(request.groups), combine)
     for index, group_id in enumerate(request.groups):
-        context.services.groups.read(
-            group_id,
-            whole.part(index, partial(_refuse_description, context, group_id)),
-            partial(_describe, group_id, context.version),
-        )
+        waiter = whole.part(index, partial(_refuse_description, context, group_id))
+        if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
+            waiter.fail(denial)
+        else:
+            query = partial(_describe, group_id, context.version)
+            context.services.groups.read(group_id, waiter, query)
 
 
 def _describe(group_id: str, version: int, shard: GroupCoordinatorShard) -> DescribedGroup:
@@ -126,7 +126,7 @@ def refuse_deletions(
     )
 
 
-@handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions)
+@handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
 def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> None:
     """Each group by itself; only groups without members can go."""
     wanted = list(dict.fromkeys(request.groups_names))
@@ -139,7 +139,10 @@ def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> None
     )
     for index, group_id in enumerate(wanted):
         waiter = whole.part(index, partial(_refuse_deletion, group_id))
-        context.services.groups.write(group_id, waiter, partial(_delete, group_id, waiter))
+        if denial := context.caller.denial(Right.DELETE_GROUP, group_id):
+            waiter.fail(denial)
+        else:
+            context.services.groups.write(group_id, waiter, partial(_delete, group_id, waiter))
 
 
 def _delete(

@@ -9,12 +9,12 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from minikafka.api.groups.administration import ALL_GROUP_OPERATIONS
 from minikafka.coordinators.group.classic.member import Client
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.features import GROUP_VERSION
+from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_describe import (
@@ -26,10 +26,12 @@ from minikafka.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.protocol.types import Struct
+    from minikafka.security.authorizer.caller import Caller
 
 _PROTOCOL = "consumer"
 RESUBSCRIPTION_LINGER_S = 0.025
@@ -81,15 +83,23 @@ def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
     )
 
 
-@handles(ApiKey.CONSUMER_GROUP_HEARTBEAT, refusal=refuse_heartbeat)
+@handles(
+    ApiKey.CONSUMER_GROUP_HEARTBEAT,
+    refusal=refuse_heartbeat,
+    needs=[Right.READ_GROUP],
+    checks=[Right.DESCRIBE_TOPIC],
+)
 def consumer_group_heartbeat(
     context: RequestContext, request: ConsumerGroupHeartbeatRequest
 ) -> None:
     """Join, go on, acknowledge what was given and taken, leave."""
     _require_feature(context)
+    caller = context.caller
+    for name in request.subscribed_topic_names or ():
+        caller.require(Right.DESCRIBE_TOPIC, name)
     kind = _PendingResubscription if _resubscribes(request) else PendingResponse
     pending = kind(context, request, refuse_heartbeat)
-    client = Client(context.client_id or "", f"/{context.client_host}", context.version)
+    client = Client(context.client_id or "", f"/{context.client_host}", context.version, caller)
     context.services.groups.write(
         request.group_id,
         pending,
@@ -112,28 +122,48 @@ def refuse_descriptions(
     )
 
 
-@handles(ApiKey.CONSUMER_GROUP_DESCRIBE, refusal=refuse_descriptions)
+@handles(
+    ApiKey.CONSUMER_GROUP_DESCRIBE,
+    refusal=refuse_descriptions,
+    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+)
 def describe_consumer_groups(
     context: RequestContext, request: ConsumerGroupDescribeRequest
 ) -> None:
     """Each group by itself."""
     _require_feature(context)
+    caller = context.caller
 
     def combine(described: list[DescribedGroup]) -> ConsumerGroupDescribeResponse:
         if request.include_authorized_operations:
             for group in described:
                 if not group.error_code:
-                    group.authorized_operations = ALL_GROUP_OPERATIONS
+                    group.authorized_operations = caller.authorized_operations(
+                        ResourceType.GROUP, group.group_id
+                    )
         return ConsumerGroupDescribeResponse(groups=described)
 
     whole = CombinedResponse(context, request, refuse_descriptions, len(request.group_ids), combine)
     for index, group_id in enumerate(request.group_ids):
-        context.services.groups.read(
-            group_id,
-            whole.part(index, partial(_refuse_description, group_id)),
-            partial(_describe, group_id),
+        waiter = whole.part(index, partial(_refuse_description, group_id))
+        if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
+            waiter.fail(denial)
+        else:
+            context.services.groups.read(group_id, waiter, partial(_describe, caller, group_id))
+
+
+def _describe(caller: Caller, group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
+    """Raises KafkaError 29 if a member has, or is to get, a topic that `caller` may not see."""
+    group = shard.describe_consumer_group(group_id)
+    names = dict.fromkeys(
+        topic.topic_name
+        for member in group.members
+        for assignment in (member.assignment, member.target_assignment)
+        for topic in assignment.topic_partitions
+    )
+    if any(caller.denial(Right.DESCRIBE_TOPIC, name) for name in names):
+        raise KafkaError(
+            ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+            "The group has described topic(s) that the client is not authorized to describe.",
         )
-
-
-def _describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
-    return shard.describe_consumer_group(group_id)
+    return group

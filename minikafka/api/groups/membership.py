@@ -18,6 +18,7 @@ from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRe
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
 from minikafka.protocol.types import Struct
+from minikafka.security.authorizer.rights import Right
 
 _NULL_PROTOCOL_SINCE = 7
 
@@ -46,12 +47,14 @@ class PendingJoin(PendingResponse):
         super().answer(response)
 
 
-@handles(ApiKey.JOIN_GROUP, refusal=refuse_join)
+@handles(ApiKey.JOIN_GROUP, refusal=refuse_join, needs=[Right.READ_GROUP])
 def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     """Join a group, or its next generation."""
     require_group_id(request.group_id)
     pending = PendingJoin(context, request, refuse_join)
-    client = Client(context.client_id or "", f"/{context.client_host}", context.version)
+    client = Client(
+        context.client_id or "", f"/{context.client_host}", context.version, context.caller
+    )
     context.services.groups.write(
         request.group_id,
         pending,
@@ -59,7 +62,7 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     )
 
 
-@handles(ApiKey.SYNC_GROUP)
+@handles(ApiKey.SYNC_GROUP, needs=[Right.READ_GROUP])
 def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     """Hand in the assignment as the leader, and get the member's own part of it."""
     require_group_id(request.group_id)
@@ -72,7 +75,7 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     )
 
 
-@handles(ApiKey.HEARTBEAT)
+@handles(ApiKey.HEARTBEAT, needs=[Right.READ_GROUP])
 def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     """Extend the member's session; the response says whether a rebalance is in progress."""
     require_group_id(request.group_id)
@@ -84,7 +87,7 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     )
 
 
-@handles(ApiKey.LEAVE_GROUP)
+@handles(ApiKey.LEAVE_GROUP, needs=[Right.READ_GROUP])
 def leave_group(context: RequestContext, request: LeaveGroupRequest) -> None:
     """Leave, or be taken out by an administrator."""
     require_group_id(request.group_id)

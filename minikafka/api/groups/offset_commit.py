@@ -7,7 +7,7 @@ Topics are looked up here: the coordinator hears only of what exists, with its n
 from __future__ import annotations
 
 from minikafka.api.groups.group_ids import require_group_id
-from minikafka.api.groups.unknown_partitions import PartlyRefusedResponse, take_unknown_partitions
+from minikafka.api.groups.refused_partitions import PartlyRefusedResponse, take_refused_partitions
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles, refuse_with_error_code
 from minikafka.protocol.apis import ApiKey
@@ -25,6 +25,7 @@ from minikafka.protocol.messages.offset_delete import (
     OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 )
+from minikafka.security.authorizer.rights import Right
 
 _TOPIC_IDS_SINCE = 10
 
@@ -49,14 +50,16 @@ def _refused(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitRe
     )
 
 
-@handles(ApiKey.OFFSET_COMMIT, refusal=refuse_commit)
+@handles(
+    ApiKey.OFFSET_COMMIT, refusal=refuse_commit, needs=[Right.READ_GROUP], checks=[Right.READ_TOPIC]
+)
 def offset_commit(
     context: RequestContext, request: OffsetCommitRequest
 ) -> OffsetCommitResponse | None:
     """Commit what exists, refuse the rest by itself."""
     image = context.services.image
     refused = _name_topics(context, request) if context.version >= _TOPIC_IDS_SINCE else []
-    refused += take_unknown_partitions(image, request.topics, _refused)
+    refused += take_refused_partitions(context, request.topics, _refused)
     if not request.topics:
         return OffsetCommitResponse(topics=refused)
     for topic in request.topics:
@@ -83,11 +86,11 @@ def _name_topics(
     return [_refused(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
 
 
-@handles(ApiKey.OFFSET_DELETE)
+@handles(ApiKey.OFFSET_DELETE, needs=[Right.DELETE_GROUP], checks=[Right.READ_TOPIC])
 def offset_delete(context: RequestContext, request: OffsetDeleteRequest) -> None:
     """Delete the offsets of partitions that exist."""
     require_group_id(request.group_id)
-    refused = take_unknown_partitions(context.services.image, request.topics, _not_deleted)
+    refused = take_refused_partitions(context, request.topics, _not_deleted)
     pending = PartlyRefusedResponse(context, request, refuse_with_error_code, refused)
     context.services.groups.write(
         request.group_id,

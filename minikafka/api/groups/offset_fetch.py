@@ -26,6 +26,7 @@ from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
@@ -44,7 +45,9 @@ def refuse_fetch(
     return _fetch_response(context, request, groups)
 
 
-@handles(ApiKey.OFFSET_FETCH, refusal=refuse_fetch)
+@handles(
+    ApiKey.OFFSET_FETCH, refusal=refuse_fetch, checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC]
+)
 def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> None:
     """Each group by itself."""
     groups = _groups(context, request)
@@ -52,9 +55,12 @@ def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> None:
         context, request, refuse_fetch, len(groups), partial(_fetch_response, context, request)
     )
     for index, group in enumerate(groups):
-        unknown = _names_for_ids(context, group)
-        query = partial(_fetch, context, group, request.require_stable, unknown)
         waiter = whole.part(index, partial(_refuse_group, group.group_id))
+        if denial := context.caller.denial(Right.DESCRIBE_GROUP, group.group_id):
+            waiter.fail(denial)
+            continue
+        refused = _take_refused_topics(context, group)
+        query = partial(_fetch, context, group, request.require_stable, refused)
         context.services.groups.read(group.group_id, waiter, query)
 
 
@@ -62,12 +68,15 @@ def _fetch(
     context: RequestContext,
     group: OffsetFetchRequestGroup,
     require_stable: bool,
-    unknown: list[OffsetFetchResponseTopics],
+    refused: list[OffsetFetchResponseTopics],
     coordinator: GroupCoordinatorShard,
 ) -> OffsetFetchResponseGroup:
     found = coordinator.fetch_offsets(group, require_stable=require_stable)
+    if group.topics is None:
+        caller = context.caller
+        found.topics = [t for t in found.topics if caller.may(Right.DESCRIBE_TOPIC, t.name)]
     _ids_for_names(context, found)
-    found.topics.extend(unknown)
+    found.topics.extend(refused)
     return found
 
 
@@ -87,34 +96,43 @@ def _refuse_group(group_id: str, error: KafkaError) -> OffsetFetchResponseGroup:
     return OffsetFetchResponseGroup(group_id=group_id, error_code=int(error.code))
 
 
-def _names_for_ids(
+def _take_refused_topics(
     context: RequestContext, group: OffsetFetchRequestGroup
 ) -> list[OffsetFetchResponseTopics]:
-    """Give each topic its name (v10); those with an unknown id leave the request, refused."""
-    if context.version < _TOPIC_IDS_SINCE or group.topics is None:
+    """Topics with an unknown id, and those that may not be described, leave the request."""
+    if group.topics is None:
         return []
-    refused, known = [], []
+    refused, allowed = [], []
     for topic in group.topics:
-        image = context.services.image.topics_by_id.get(topic.topic_id)
-        if image is not None:
-            topic.name = image.name
-            known.append(topic)
+        try:
+            if context.version >= _TOPIC_IDS_SINCE:
+                topic.name = _name_of(context, topic)
+            context.caller.require(Right.DESCRIBE_TOPIC, topic.name)
+        except KafkaError as error:
+            refused.append(_refuse_topic(topic, error))
         else:
-            refused.append(
-                OffsetFetchResponseTopics(
-                    topic_id=topic.topic_id,
-                    partitions=[
-                        OffsetFetchResponsePartitions(
-                            partition_index=index,
-                            committed_offset=_NO_OFFSET,
-                            error_code=int(ErrorCode.UNKNOWN_TOPIC_ID),
-                        )
-                        for index in topic.partition_indexes
-                    ],
-                )
-            )
-    group.topics = known
+            allowed.append(topic)
+    group.topics = allowed
     return refused
+
+
+def _name_of(context: RequestContext, topic: OffsetFetchRequestTopics) -> str:
+    image = context.services.image.topics_by_id.get(topic.topic_id)
+    if image is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+    return image.name
+
+
+def _refuse_topic(topic: OffsetFetchRequestTopics, error: KafkaError) -> OffsetFetchResponseTopics:
+    partitions = [
+        OffsetFetchResponsePartitions(
+            partition_index=index, committed_offset=_NO_OFFSET, error_code=int(error.code)
+        )
+        for index in topic.partition_indexes
+    ]
+    return OffsetFetchResponseTopics(
+        name=topic.name, topic_id=topic.topic_id, partitions=partitions
+    )
 
 
 def _ids_for_names(context: RequestContext, found: OffsetFetchResponseGroup) -> None:

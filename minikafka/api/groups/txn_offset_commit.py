@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.api.groups.unknown_partitions import PartlyRefusedResponse, take_unknown_partitions
+from minikafka.api.groups.refused_partitions import PartlyRefusedResponse, take_refused_partitions
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
@@ -23,6 +23,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitResponseTopic,
 )
 from minikafka.replication.transaction_verifier import TransactionSupportedOperation
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision
@@ -55,14 +56,19 @@ def _refused(topic: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCo
     )
 
 
-@handles(ApiKey.TXN_OFFSET_COMMIT, refusal=refuse_commit)
+@handles(
+    ApiKey.TXN_OFFSET_COMMIT,
+    refusal=refuse_commit,
+    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
+    checks=[Right.READ_TOPIC],
+)
 def txn_offset_commit(
     context: RequestContext, request: TxnOffsetCommitRequest
 ) -> TxnOffsetCommitResponse | None:
     """Stage what exists, refuse the rest by itself. Raises KafkaError 24, 15, 16."""
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
-    refused = take_unknown_partitions(context.services.image, request.topics, _refused)
+    refused = take_refused_partitions(context, request.topics, _refused)
     if not request.topics:
         return TxnOffsetCommitResponse(topics=refused)
     services = context.services

@@ -27,9 +27,11 @@ from minikafka.protocol.messages.fetch import (
     PartitionData,
 )
 from minikafka.replication.delayed_fetch import UNRESOLVED, DelayedFetch, FetchResults
+from minikafka.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.replication.fetched_partitions import CONSUMER, FetchedPartitions, PartitionFetch
 from minikafka.replication.partition import NO_EPOCH
 from minikafka.replication.reading import FetchParams, PartitionRead
+from minikafka.security.authorizer.rights import Right
 
 READ_UNCOMMITTED = 0
 READ_COMMITTED = 1
@@ -48,17 +50,31 @@ def refuse_fetch(
     """The error stands at the top (v7+) and, unless it is the session's, at partitions by name."""
     results: FetchResults = []
     if error.code not in _SESSION_ERRORS and context.version < _VERSION_OF_TOPIC_IDS:
-        for topic in request.topics:
-            results += [(PartitionFetch(topic, wanted), error) for wanted in topic.partitions]
+        results = _at_every_partition(request, error)
     response = _response(context, FetchedPartitions(), results)
     response.error_code = int(error.code)
     return response
 
 
-@handles(ApiKey.FETCH, refusal=refuse_fetch)
-def fetch(context: RequestContext, request: FetchRequest) -> None:
+def _at_every_partition(request: FetchRequest, error: KafkaError) -> FetchResults:
+    return [
+        (PartitionFetch(topic, wanted), error)
+        for topic in request.topics
+        for wanted in topic.partitions
+    ]
+
+
+@handles(ApiKey.FETCH, refusal=refuse_fetch, checks=[Right.READ_TOPIC, Right.CLUSTER_ACTION])
+def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | None:
     """Answer at once, or when there is enough."""
     services, params = context.services, _params(context, request)
+    if services.authorizer is not None:
+        if params.replica_id == CONSUMER:
+            params.consumer = context.caller  # READ is asked for when a partition is looked up.
+        elif context.caller.denial(Right.CLUSTER_ACTION):
+            return _refuse_replica(context, request)
+        params.owner = context.principal, context.client_host, params.replica_id
+        services.fetch_sessions.guard(request, params)
     partitions, is_incremental = services.fetch_sessions.partitions_of(
         request, params, context.version >= _VERSION_OF_TOPIC_IDS, context.now_ms()
     )
@@ -74,6 +90,17 @@ def fetch(context: RequestContext, request: FetchRequest) -> None:
     )
     if delayed.start():
         context.exchange.when_closed(delayed.cancel)
+    return None
+
+
+def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResponse:
+    """For who is no node: 29 at every partition, as in Kafka, and no session, which would push a
+    consumer's out. Raises KafkaError 70 if it has had one, so that it names its partitions again.
+    """
+    if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
+        raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+    results = _at_every_partition(request, KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+    return _response(context, FetchedPartitions(), results)
 
 
 def _params(context: RequestContext, request: FetchRequest) -> FetchParams:

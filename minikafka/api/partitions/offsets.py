@@ -31,6 +31,7 @@ from minikafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopicResult,
 )
 from minikafka.replication.partition import Partition
+from minikafka.security.authorizer.rights import Right
 
 CONSUMER, DEBUGGING = -1, -2
 """Replica ids of a consumer, and of a tool that asks each replica for itself."""
@@ -82,7 +83,7 @@ def refuse_list_offsets(
     )
 
 
-@handles(ApiKey.LIST_OFFSETS, refusal=refuse_list_offsets)
+@handles(ApiKey.LIST_OFFSETS, refusal=refuse_list_offsets, checks=[Right.DESCRIBE_TOPIC])
 def list_offsets(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse:
     """Find the offset of a timestamp, or of a special one, in each partition.
 
@@ -100,6 +101,9 @@ def list_offsets(context: RequestContext, request: ListOffsetsRequest) -> ListOf
             partitions[wanted.partition_index] = wanted
 
     def answer(name: str, partitions: dict[int, ListOffsetsPartition]) -> ListOffsetsTopicResponse:
+        if denial := context.caller.denial(Right.DESCRIBE_TOPIC, name):
+            refused = [_failed_offset(wanted, denial) for wanted in partitions.values()]
+            return ListOffsetsTopicResponse(name=name, partitions=refused)
         return ListOffsetsTopicResponse(
             name=name,
             partitions=per_item(
@@ -225,7 +229,11 @@ def refuse_epochs(
     )
 
 
-@handles(ApiKey.OFFSET_FOR_LEADER_EPOCH, refusal=refuse_epochs)
+@handles(
+    ApiKey.OFFSET_FOR_LEADER_EPOCH,
+    refusal=refuse_epochs,
+    checks=[Right.CLUSTER_ACTION, Right.DESCRIBE_TOPIC],
+)
 def offset_for_leader_epoch(
     context: RequestContext, request: OffsetForLeaderEpochRequest
 ) -> OffsetForLeaderEpochResponse:
@@ -247,7 +255,10 @@ def offset_for_leader_epoch(
 def _end_of_epoch(
     context: RequestContext, topic: str, wanted: OffsetForLeaderPartition
 ) -> EpochEndOffset:
-    """(-1, -1) for an epoch that this log does not know; raises `KafkaError` 3, 6, 74, 75."""
+    """(-1, -1) for an epoch that this log does not know; raises `KafkaError` 3, 6, 29, 74, 75."""
+    caller = context.caller
+    if not caller.may(Right.CLUSTER_ACTION):
+        caller.require(Right.DESCRIBE_TOPIC, topic)
     partition = context.services.replicas.leader(
         topic, wanted.partition, wanted.current_leader_epoch
     )

@@ -32,11 +32,13 @@ from minikafka.replication.delayed_produce import DelayedProduce, Errors
 from minikafka.replication.partition import Partition
 from minikafka.replication.requested_partition import RequestedPartition
 from minikafka.replication.transaction_verification import Verified, is_transactional
+from minikafka.security.authorizer.rights import Right
 
 Batches = dict[RequestedPartition, "memoryview | None"]
 ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
 
 _VERSION_OF_LEADER_HINTS = 10
+_VERSION_OF_TOPIC_IDS = 13
 _WITHOUT_LOG_START = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.KAFKA_STORAGE_ERROR,
@@ -55,23 +57,32 @@ def refuse_produce(
     return _response(context, [(requested, error) for requested in _batches(request)], {})
 
 
-@handles(ApiKey.PRODUCE, refusal=refuse_produce)
+@handles(
+    ApiKey.PRODUCE, refusal=refuse_produce, checks=[Right.WRITE_TOPIC, Right.WRITE_TRANSACTIONAL_ID]
+)
 def produce(context: RequestContext, request: ProduceRequest) -> Result:
     """Append every partition's batch; answer now, or when that is replicated and flushed."""
     batches = _batches(request)
     if not any(map(is_transactional, batches.values())):
-        return _append(context, request, batches, {})
+        denied = {} if context.services.authorizer is None else _denied(context, request, batches)
+        return _append(context, request, batches, denied)
     if request.transactional_id is None:
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    denied = {}
+    if context.services.authorizer is not None:
+        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
+        denied = _denied(context, request, batches)
+    # The coordinator must not add to a transaction what its producer may not write to.
+    allowed = {key: batches[key] for key in batches if key not in denied} if denied else batches
     verification = context.services.transaction_verification
-    verified = verification.verify(request.transactional_id, batches, context.version)
+    verified = verification.verify(request.transactional_id, allowed, context.version)
     if verified.done():
-        return _append(context, request, batches, verified.result())
+        return _append(context, request, batches, verified.result() | denied)
     # The request's frame is gone by then.
     copies = {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
 
     async def append_when_verified() -> ProduceResponse | None:
-        return _append(context, request, copies, await verified)
+        return _append(context, request, copies, await verified | denied)
 
     return append_when_verified()
 
@@ -87,6 +98,27 @@ def _batches(request: ProduceRequest) -> Batches:
             requested = known.setdefault((topic_id.int or name, data.index), requested)
             batches[requested] = data.records  # type: ignore[assignment]  # decoded as a view
     return batches
+
+
+def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) -> Verified:
+    """The partitions that the client may not write to, each with its error.
+
+    An unknown id is among them: its topic may appear while a transaction is being verified.
+    """
+    caller, by_id = context.caller, context.services.image.topics_by_id
+    errors: dict[object, KafkaError] = {}
+    for topic in request.topic_data:
+        if context.version < _VERSION_OF_TOPIC_IDS:
+            error = caller.denial(Right.WRITE_TOPIC, topic.name)
+        elif known := by_id.get(topic.topic_id):
+            error = caller.denial(Right.WRITE_TOPIC, known.name)
+        else:
+            error = KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if error:
+            errors[topic.topic_id.int or topic.name] = error
+    if not errors:
+        return {}
+    return {key: error for key in batches if (error := errors.get(key.topic_id.int or key.topic))}
 
 
 def _append(

@@ -7,6 +7,7 @@ longer than (KIP-994) · v2 ids that match a regular expression (KIP-1152).
 from __future__ import annotations
 
 from functools import partial
+from typing import TYPE_CHECKING
 
 from minikafka.coordinators.transaction.descriptions import STATES
 from minikafka.dispatch.context import RequestContext
@@ -25,13 +26,19 @@ from minikafka.protocol.messages.list_transactions import (
 )
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
+from minikafka.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+    from minikafka.security.authorizer.caller import Caller
 
 
-@handles(ApiKey.LIST_TRANSACTIONS)
+@handles(ApiKey.LIST_TRANSACTIONS, checks=[Right.DESCRIBE_TRANSACTIONAL_ID])
 def list_all(context: RequestContext, request: ListTransactionsRequest) -> None:
-    """Every transaction of this broker that passes the filters; all of it fails while one partition
-    is loading. Raises KafkaError 128 for a pattern that is none.
+    """Every transaction of this broker that passes the filters and that the client may describe;
+    all fails while one partition is loading. Raises KafkaError 128 for a pattern that is none.
     """
+    caller, describe = context.caller, Right.DESCRIBE_TRANSACTIONAL_ID
     coordinators = list(context.services.transactions.contexts())
     pattern = _pattern(request.transactional_id_pattern)
     wall_ms = context.services.wall_clock.now_ms()
@@ -45,7 +52,9 @@ def list_all(context: RequestContext, request: ListTransactionsRequest) -> None:
         for part in parts:
             if isinstance(part, KafkaError):
                 return ListTransactionsResponse(error_code=int(part.code))
-            response.transaction_states.extend(part)
+            response.transaction_states.extend(
+                each for each in part if caller.may(describe, each.transactional_id)
+            )
         return response
 
     whole = CombinedResponse(context, request, refuse_with_error_code, len(coordinators), combine)
@@ -82,10 +91,14 @@ def refuse_descriptions(
     )
 
 
-@handles(ApiKey.DESCRIBE_TRANSACTIONS, refusal=refuse_descriptions)
+@handles(
+    ApiKey.DESCRIBE_TRANSACTIONS,
+    refusal=refuse_descriptions,
+    checks=[Right.DESCRIBE_TRANSACTIONAL_ID, Right.DESCRIBE_TOPIC],
+)
 def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> None:
     """Each transactional id by itself."""
-    ids = request.transactional_ids
+    ids, caller = request.transactional_ids, context.caller
     whole = CombinedResponse(
         context,
         request,
@@ -94,8 +107,18 @@ def describe_all(context: RequestContext, request: DescribeTransactionsRequest) 
         lambda states: DescribeTransactionsResponse(transaction_states=states),
     )
     for index, transactional_id in enumerate(ids):
-        context.services.transactions.read(
-            transactional_id,
-            whole.part(index, partial(_refuse_description, transactional_id)),
-            lambda shard, transactional_id=transactional_id: shard.describe(transactional_id),  # type: ignore[misc]  # bound now
-        )
+        waiter = whole.part(index, partial(_refuse_description, transactional_id))
+        if denial := caller.denial(Right.DESCRIBE_TRANSACTIONAL_ID, transactional_id):
+            waiter.fail(denial)
+        else:
+            query = partial(_describe, caller, transactional_id)
+            context.services.transactions.read(transactional_id, waiter, query)
+
+
+def _describe(
+    caller: Caller, transactional_id: str, shard: TransactionCoordinatorShard
+) -> describe_transactions.TransactionState:
+    """Without the topics that `caller` may not see."""
+    state = shard.describe(transactional_id)
+    state.topics = [each for each in state.topics if caller.may(Right.DESCRIBE_TOPIC, each.topic)]
+    return state

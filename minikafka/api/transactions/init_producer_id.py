@@ -17,6 +17,7 @@ from minikafka.protocol.messages.init_producer_id import (
     InitProducerIdRequest,
     InitProducerIdResponse,
 )
+from minikafka.security.authorizer.rights import Right
 
 _NONE = -1
 _FENCED_SINCE = 4
@@ -32,15 +33,24 @@ def refuse_producer(
     return InitProducerIdResponse(error_code=int(code), producer_id=_NONE, producer_epoch=_NONE)
 
 
-@handles(ApiKey.INIT_PRODUCER_ID, refusal=refuse_producer)
+@handles(
+    ApiKey.INIT_PRODUCER_ID,
+    refusal=refuse_producer,
+    checks=[Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC, Right.IDEMPOTENT_WRITE],
+)
 def init_producer_id(
     context: RequestContext, request: InitProducerIdRequest
 ) -> InitProducerIdResponse | None:
     """A fresh producer id with epoch 0, or what the transaction coordinator says.
 
     Raises `KafkaError`: 14 until the first block of ids is here, 42 for one of id and epoch
-    without the other or an empty transactional id, 50 for its timeout.
+    without the other or an empty transactional id, 50 for its timeout, 31, 53.
     """
+    caller = context.caller
+    if request.transactional_id is not None:
+        caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
+    elif not caller.may_on_any(Right.WRITE_TOPIC):  # KIP-679
+        caller.require(Right.IDEMPOTENT_WRITE)
     if (request.producer_id == _NONE) != (request.producer_epoch == _NONE):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if request.transactional_id is not None:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.dispatch.handlers import handles
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.add_offsets_to_txn import (
@@ -32,6 +32,7 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
@@ -83,12 +84,18 @@ def _results(
     ]
 
 
-@handles(ApiKey.ADD_PARTITIONS_TO_TXN, refusal=refuse_partitions)
+@handles(
+    ApiKey.ADD_PARTITIONS_TO_TXN,
+    refusal=refuse_partitions,
+    checks=[Right.CLUSTER_ACTION, Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC],
+)
 def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRequest) -> None:
-    """Each transaction by itself; with one unknown partition none of its others is added."""
+    """Each transaction by itself; with one refused partition none of its others is added."""
     if context.version >= _BATCHED_SINCE:
+        context.caller.require(Right.CLUSTER_ACTION)
         transactions = request.transactions
     else:
+        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.v3_and_below_transactional_id)
         transactions = [
             AddPartitionsToTxnTransaction(
                 transactional_id=request.v3_and_below_transactional_id,
@@ -124,26 +131,36 @@ def _answer(
     )
 
 
+def _refused_partitions(
+    context: RequestContext, transaction: AddPartitionsToTxnTransaction
+) -> dict[tuple[str, int], ErrorCode]:
+    """The denied and the unknown. A broker has checked its producers' rights itself."""
+    image = context.services.image
+    is_judged = context.version < _BATCHED_SINCE and context.services.authorizer is not None
+    refused = {}
+    for topic in transaction.topics:
+        is_denied = is_judged and (
+            topic.name in INTERNAL_TOPICS or context.caller.denial(Right.WRITE_TOPIC, topic.name)
+        )
+        for index in topic.partitions:
+            if is_denied:
+                refused[topic.name, index] = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            elif image.partition(topic.name, index) is None:
+                refused[topic.name, index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    return refused
+
+
 def _add(
     context: RequestContext, transaction: AddPartitionsToTxnTransaction, waiter: Waiter
 ) -> None:
-    image = context.services.image
+    refused = _refused_partitions(context, transaction)
+    if refused:
+        others = ErrorCode.OPERATION_NOT_ATTEMPTED
+        waiter.answer(_answer(transaction, lambda partition: int(refused.get(partition, others))))
+        return
     partitions = frozenset(
         (topic.name, i) for topic in transaction.topics for i in topic.partitions
     )
-    unknown = {partition for partition in partitions if image.partition(*partition) is None}
-    if unknown:
-        waiter.answer(
-            _answer(
-                transaction,
-                lambda partition: int(
-                    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                    if partition in unknown
-                    else ErrorCode.OPERATION_NOT_ATTEMPTED
-                ),
-            )
-        )
-        return
     transactional_id = transaction.transactional_id
     producer = (transactional_id, transaction.producer_id, transaction.producer_epoch)
     client_version = 2 if context.version >= _BATCHED_SINCE else 1
@@ -177,7 +194,11 @@ def refuse_offsets(
     return AddOffsetsToTxnResponse(error_code=known_error(context, error))
 
 
-@handles(ApiKey.ADD_OFFSETS_TO_TXN, refusal=refuse_offsets)
+@handles(
+    ApiKey.ADD_OFFSETS_TO_TXN,
+    refusal=refuse_offsets,
+    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
+)
 def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest) -> None:
     """The partition that has the group's offsets becomes part of the transaction."""
     services = context.services
@@ -206,7 +227,7 @@ def refuse_end(
     return EndTxnResponse(error_code=known_error(context, error))
 
 
-@handles(ApiKey.END_TXN, refusal=refuse_end)
+@handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Right.WRITE_TRANSACTIONAL_ID])
 def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
     """Answered when the end is committed; the markers follow."""
     client_version = 2 if context.version >= _EPOCH_FOR_EACH_SINCE else 1

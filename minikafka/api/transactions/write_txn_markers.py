@@ -26,6 +26,7 @@ from minikafka.protocol.messages.write_txn_markers import (
 from minikafka.records.batch import read_header
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.replication.delayed_produce import DelayedProduce, Errors
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from minikafka.replication.partition import Partition
@@ -60,11 +61,17 @@ def refuse_markers(
     )
 
 
-@handles(ApiKey.WRITE_TXN_MARKERS, refusal=refuse_markers)
+@handles(
+    ApiKey.WRITE_TXN_MARKERS,
+    refusal=refuse_markers,
+    checks=[Right.CLUSTER_ACTION, Right.ALTER_CLUSTER],
+)
 def write_txn_markers(
     context: RequestContext, request: WriteTxnMarkersRequest
 ) -> WriteTxnMarkersResponse | None:
-    """Append every marker; answered when all are replicated."""
+    """Append every marker; answered when all are replicated. Raises KafkaError 31."""
+    if not context.caller.may(Right.ALTER_CLUSTER):
+        context.caller.require(Right.CLUSTER_ACTION)
     required_offsets: dict[Partition, int] = {}
     results: _Results = []
     response = WriteTxnMarkersResponse()

@@ -15,11 +15,18 @@ import pytest
 from unit.api.serving import Broker
 
 from minikafka.api.served_apis import SERVED
+from minikafka.controller.controller import ClusterController
+from minikafka.controller.decision import ControllerRequestContext
 from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.log.partition_log import PartitionLog
 from minikafka.metadata.image import MetadataImage
 from minikafka.metadata.replay import replay_record
-from minikafka.protocol.apis import request_header_version, response_class, response_header_version
+from minikafka.protocol.apis import (
+    ApiKey,
+    request_header_version,
+    response_class,
+    response_header_version,
+)
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.headers import RequestHeader
@@ -32,6 +39,7 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from minikafka.protocol.principal import ANONYMOUS
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.register_broker_record import (
@@ -70,6 +78,7 @@ class ClientConnection:
         self.listener = listener
         self.local = local
         self.peer = ("192.0.2.7", 50000)
+        self.principal = ANONYMOUS
 
 
 def _bytes_of(part: Any) -> bytes:
@@ -115,7 +124,7 @@ class TestController:
         self.next_producer_id = 0
 
     async def handle(
-        self, request: Message, version: int, client_id: str | None, client_host: str | None = None
+        self, request: Message, version: int, client_id: str | None, caller: Any = None
     ) -> Message:
         self.asked.append((request, version, client_id))
         self.arrivals.put_nowait(request)
@@ -131,7 +140,17 @@ class TestController:
             start = self.next_producer_id
             self.next_producer_id += 1000
             return AllocateProducerIdsResponse(producer_id_start=start, producer_id_len=1000)
+        if request.api_key in (ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS):
+            return self._decide(request, version)
         raise KafkaError(ErrorCode.INVALID_REQUEST)
+
+    def _decide(self, request: Message, version: int) -> Message:
+        """As a real controller with this broker's settings, and nothing in its metadata."""
+        settings = self.cluster.services.settings
+        controller = ClusterController(
+            cluster_id=CLUSTER_ID, settings=settings, random=random.Random(8), new_uuid=uuid.uuid4
+        )
+        return controller.decide(request, ControllerRequestContext(version, 0)).response
 
     def _create(self, request: CreateTopicsRequest) -> CreateTopicsResponse:
         for topic in request.topics:

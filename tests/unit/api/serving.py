@@ -12,6 +12,7 @@ from minikafka.protocol.apis import (
     response_header_version,
 )
 from minikafka.protocol.codec import decode
+from minikafka.protocol.principal import ANONYMOUS
 from minikafka.protocol.types import Message
 from minikafka.runtime.disk import FileRegion
 
@@ -30,6 +31,8 @@ class Wire:
     class connection:
         listener = "PLAINTEXT"
         local = ("127.0.0.1", 9092)
+        peer = ("192.0.2.7", 50000)
+        principal = ANONYMOUS
 
     def __init__(self, request: Message, version: int) -> None:
         self.kind = type(request).api_key, version

@@ -17,10 +17,12 @@ from minikafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequestPartitionData,
     DescribeQuorumRequestTopicData,
 )
+from minikafka.protocol.principal import ANONYMOUS
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.security.authorizer.caller import Caller
 
 SCHEMA_VERSION = 7
-CLIENT = "192.0.2.9"
+CLIENT = Caller(ANONYMOUS, "192.0.2.9", None)
 
 
 def creation(name: str, **fields: Any) -> CreateTopicsRequest:
@@ -37,14 +39,17 @@ async def stage(make_node: Any) -> AsyncIterator[ControllerStage]:
     await stage.stop()
 
 
-@pytest.mark.parametrize("client_host", [None, CLIENT, "::1", "::ffff:192.0.2.9", "fe80::1%lo"])
+@pytest.mark.parametrize(
+    "client_host", [None, CLIENT.host, "::1", "::ffff:192.0.2.9", "fe80::1%lo"]
+)
 async def test_a_topic_is_created_from_elsewhere(
     stage: ControllerStage, client_host: str | None
 ) -> None:
     stage.known.learn(1, stage.port)
+    caller = Caller(ANONYMOUS, client_host, None) if client_host else None
     for expected in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
         answer: Any = await stage.to_controller.handle(
-            creation("orders"), SCHEMA_VERSION, "c", client_host
+            creation("orders"), SCHEMA_VERSION, "c", caller
         )
         assert answer.topics[0].error_code == expected
     assert "orders" in stage.node.quorum.image.topics
@@ -119,11 +124,9 @@ async def test_a_controller_that_is_not_active_is_asked_until_the_time_is_over(
 ) -> None:
     await stage.node.quorum.stop()
     stage.known.learn(1, stage.port)
-    for client_host in (None, CLIENT):
+    for caller in (None, CLIENT):
         with pytest.raises(KafkaError) as over:
-            await stage.to_controller.handle(
-                creation("orders", timeout_ms=100), 7, "c", client_host
-            )
+            await stage.to_controller.handle(creation("orders", timeout_ms=100), 7, "c", caller)
         assert over.value.code is ErrorCode.REQUEST_TIMED_OUT
 
 

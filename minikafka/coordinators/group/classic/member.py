@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from minikafka.security.authorizer.caller import THIS_NODE, Caller
+
 if TYPE_CHECKING:
     from collections.abc import Collection
 
@@ -19,6 +21,7 @@ class Client(NamedTuple):
     client_id: str
     host: str
     version: int
+    caller: Caller = THIS_NODE
 
 
 class Member:

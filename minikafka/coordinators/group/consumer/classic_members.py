@@ -82,7 +82,7 @@ def join(
         for each in subscription.owned_partitions
         if each.topic in topic_ids
     }
-    member = membership.update_member(state, draft, member_id, metadata, owned, now)
+    member = membership.update_member(state, draft, member_id, metadata, owned, client.caller, now)
     state.extend_consumer_session(group.group_id, member, now.monotonic_ms)
     # It has to fetch its assignment in this time.
     membership.schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)

@@ -69,7 +69,9 @@ def heartbeat(
     if request.topic_partitions is not None:
         owned = {each.topic_id: each.partitions for each in request.topic_partitions}
     metadata = _metadata(request, client, before)
-    member = membership.update_member(state, draft, request.member_id, metadata, owned, now)
+    member = membership.update_member(
+        state, draft, request.member_id, metadata, owned, client.caller, now
+    )
     state.extend_consumer_session(request.group_id, member, now.monotonic_ms)
     response = ConsumerGroupHeartbeatResponse(
         member_id=member.member_id,

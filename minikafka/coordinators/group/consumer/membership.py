@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.records.group.consumer_group_member_metadata_value import (
         ConsumerGroupMemberMetadataValue,
     )
+    from minikafka.security.authorizer.caller import Caller
 
 
 def require_room(
@@ -53,11 +54,12 @@ def update_member(
     member_id: str,
     metadata: ConsumerGroupMemberMetadataValue,
     owned: Owned,
+    caller: Caller,
     now: CurrentTime,
 ) -> ConsumerMember:
     """A member says what it subscribes to and what it owns; what it has from now on."""
     resubscribes = _set_metadata(draft, member_id, metadata)
-    search_if_due(state, draft.group, metadata.subscribed_topic_regex, now)
+    search_if_due(state, draft.group, metadata.subscribed_topic_regex, caller, now)
     begin_epoch_if_changed(state, draft, resubscribes=resubscribes)
     if target_assignment.is_due(state, draft.group, now):
         offered = state.settings.group_consumer_assignors

@@ -5,26 +5,35 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.regex.pattern import Pattern
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Sequence
+
+    from minikafka.security.authorizer.caller import Caller
 
 _PIECE_INSTRUCTIONS = 5_000
 """Of a pattern's program, in one turn: some two milliseconds."""
 
 
 class PatternSearch:
-    """One look at all topics for all patterns of a group.
+    """One look at all topics that `caller` may describe, for all patterns of a group.
 
     `names_version` and `wall_ms` are from when it began.
     """
 
-    __slots__ = ("_pieces", "found", "names_version", "wall_ms")
+    __slots__ = ("_pieces", "caller", "found", "names_version", "wall_ms")
 
     def __init__(
-        self, patterns: Collection[str], names: Sequence[str], names_version: int, wall_ms: int
+        self,
+        patterns: Collection[str],
+        names: Sequence[str],
+        caller: Caller,
+        names_version: int,
+        wall_ms: int,
     ) -> None:
         self.found: dict[str, list[str]] = {pattern: [] for pattern in patterns}
+        self.caller = caller
         self.names_version = names_version
         self.wall_ms = wall_ms
         self._pieces = self._match_all(names)
@@ -42,6 +51,7 @@ class PatternSearch:
         for pattern, topics in self.found.items():
             compiled = Pattern(pattern)
             for name in names:
-                if (yield from compiled.match_in_pieces(name)):
+                is_match = yield from compiled.match_in_pieces(name)
+                if is_match and self.caller.may(Right.DESCRIBE_TOPIC, name):
                     topics.append(name)
                 yield len(name)

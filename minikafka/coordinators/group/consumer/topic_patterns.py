@@ -1,8 +1,9 @@
 """Which topics the patterns of a consumer group's members stand for.
 
 A pattern is matched against the names of all topics when somebody first subscribes by it, and again
-when topics have changed, at most every ten seconds; what it stands for is in the log. This may take
-long, so it is done in pieces, each in a turn of its own of the shard's timer.
+when topics or ACLs have changed, at most every ten seconds; what it stands for is in the log. As in
+Kafka, only topics count that the member whose heartbeat begins the search may describe. This may
+take long, so it is done in pieces, each in a turn of its own of the shard's timer.
 """
 
 from __future__ import annotations
@@ -21,13 +22,14 @@ if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision
     from minikafka.coordinators.group.consumer.group import ConsumerGroup
     from minikafka.coordinators.group.state import GroupsState
+    from minikafka.security.authorizer.caller import Caller
 
 REFRESH_INTERVAL_MS = 10_000
 _UNKNOWN_VERSION = -1
 
 
 def search_if_due(
-    state: GroupsState, group: ConsumerGroup, pattern: str | None, now: CurrentTime
+    state: GroupsState, group: ConsumerGroup, pattern: str | None, caller: Caller, now: CurrentTime
 ) -> None:
     """A member subscribes by `pattern`: look for topics if it is new, or if they have changed."""
     if not pattern or state.timer.due((PATTERNS, group.group_id)) is not None:
@@ -35,11 +37,14 @@ def search_if_due(
     last = state.searches.get(group.group_id)
     if pattern in group.patterns and last is not None:
         has_rested = now.wall_ms - last.wall_ms >= REFRESH_INTERVAL_MS
-        if last.names_version == state.topics.names_version or not has_rested:
+        has_same_topics = last.names_version == state.topics.names_version
+        if not has_rested or (
+            has_same_topics and last.caller.acl_generation is caller.acl_generation
+        ):
             return
     used = group.used_patterns()
     names = sorted(state.topics.names())
-    search = PatternSearch(sorted(used), names, state.topics.names_version, now.wall_ms)
+    search = PatternSearch(sorted(used), names, caller, state.topics.names_version, now.wall_ms)
     state.searches[group.group_id] = search
     schedule_next_piece(state, group.group_id, now)
 

@@ -1,4 +1,4 @@
-"""Requests that write offsets: partitions that do not exist never reach the group coordinator.
+"""Requests that write offsets: what is unknown or may not be read never reaches the coordinator.
 
 OffsetCommit, TxnOffsetCommit and OffsetDelete have the same shape but no classes in common: topics
 with a `name` and `partitions`, each with a `partition_index`.
@@ -11,25 +11,30 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from minikafka.dispatch.coordinator_responses import PendingResponse
 from minikafka.protocol.errors import ErrorCode
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.dispatch.context import RequestContext
     from minikafka.dispatch.handlers import Refusal
-    from minikafka.metadata.image import MetadataImage
     from minikafka.protocol.errors import KafkaError
     from minikafka.protocol.types import Message, Struct
 
 ResponseTopic = TypeVar("ResponseTopic")
 
 
-def take_unknown_partitions(
-    image: MetadataImage, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
+def take_refused_partitions(
+    context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
 ) -> list[ResponseTopic]:
-    """Remove from the `topics` of a request what does not exist, and return it refused."""
+    """Remove from the `topics` of a request what is denied or unknown, and return it refused."""
+    image, caller = context.services.image, context.caller
     refused = []
     for topic in topics:
+        if denial := caller.denial(Right.READ_TOPIC, topic.name):
+            refused.append(refuse(topic, denial.code))
+            topic.partitions = []
+            continue
         found = image.topics.get(topic.name)
         indexes = () if found is None else found.partitions
         missing = [each for each in topic.partitions if each.partition_index not in indexes]
