@@ -61,6 +61,7 @@ class QuorumController:
         self._disk = disk
         self._scope = scope
         self._is_active = False
+        self._activation_offset = -1
         # Broker id -> broker epoch of processes that have ended, also while another node led.
         self.dead_brokers: Mapping[int, int] = {}
         self._periodic_tasks: asyncio.Task[None] | None = None
@@ -82,6 +83,7 @@ class QuorumController:
             return
         _LOG.info("active controller in epoch %d", epoch)
         self._is_active = True
+        self._activation_offset = self._quorum.log_end_offset - 1
         for broker_id, broker_epoch in self.dead_brokers.items():
             self.fence_dead_broker(broker_id, broker_epoch)
         self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
@@ -142,6 +144,9 @@ class QuorumController:
         own time-out is over first (it may still happen).
         """
         caller = caller or THIS_NODE
+        if self._is_active and caller.acl_generation is not None:
+            # Rights go by the committed ACLs, and a new leader learns only now what is committed.
+            await self._quorum.committed(self._activation_offset)
         if request.api_key in COMMANDS:
             require_rights(request, caller)
         if not (self._is_active and self._quorum.is_leader):

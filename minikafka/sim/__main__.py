@@ -9,6 +9,8 @@ python -m minikafka.sim --nodes 3 --seed 7 --shrink
                                               the fewest of its faults with which it still fails
 python -m minikafka.sim --workload transactions --nodes any --seeds 1000
                                               transactions and KIP-848 groups
+python -m minikafka.sim --workload rights --nodes any --seeds 1000
+                                              an authorizer, and ACLs that change
 python -m minikafka.sim --seed 7 --trace --log-level INFO
 """
 
@@ -18,7 +20,7 @@ import logging
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from minikafka.sim.cluster.cluster import ClusterOutcome
@@ -28,12 +30,14 @@ from minikafka.sim.cluster.scenario import run_cluster
 from minikafka.sim.cluster.shrink import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.parameters import FAULTS, STORAGE_FAULTS
+from minikafka.sim.rights import scenario as rights
 from minikafka.sim.scenario import Outcome, run_seed
 from minikafka.sim.transactions import parameters as transactions
 from minikafka.sim.transactions.scenario import run_transactions
 
 ONE_NODE = "1"
-RECORDS, TRANSACTIONS = "records", "transactions"
+RECORDS, TRANSACTIONS, RIGHTS = "records", "transactions", "rights"
+_BRANCHES = {RECORDS: BRANCHES, TRANSACTIONS: transactions.BRANCHES, RIGHTS: rights.BRANCHES}
 
 
 def main() -> int:
@@ -64,7 +68,7 @@ def main() -> int:
             _tell(outcome, options)
         if outcome.violations and options.shrink and isinstance(outcome, ClusterOutcome):
             _tell_shrunk(outcome, options)
-    branches = transactions.BRANCHES if options.workload == TRANSACTIONS else BRANCHES
+    branches = _BRANCHES[options.workload]
     missed = [name for name in branches if not any(name in each for each in _reached(outcomes))]
     if not is_one:
         _summarize(outcomes, time.perf_counter() - started, missed)
@@ -75,7 +79,7 @@ def main() -> int:
 def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
     """One seed."""
     is_transactional = options.workload == TRANSACTIONS
-    if options.nodes == ONE_NODE and not is_transactional:
+    if options.nodes == ONE_NODE and options.workload == RECORDS:
         faults = _fault_names(options.faults, FAULTS, STORAGE_FAULTS)
         return run_seed(
             seed,
@@ -84,8 +88,12 @@ def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
             faults=faults,
             with_trace=options.trace,
         )
-    run_one = run_transactions if is_transactional else partial(run_cluster, light=options.light)
-    return run_one(
+    workloads: dict[str, Callable[..., ClusterOutcome]] = {
+        RECORDS: partial(run_cluster, light=options.light),
+        TRANSACTIONS: run_transactions,
+        RIGHTS: rights.run_rights,
+    }
+    return workloads[options.workload](
         seed,
         topology=None if options.nodes == "any" else options.nodes,
         order=options.order,
@@ -131,9 +139,9 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--workload",
-        choices=(RECORDS, TRANSACTIONS),
+        choices=(RECORDS, TRANSACTIONS, RIGHTS),
         default=RECORDS,
-        help="the SDK's clients (records), or transactions and KIP-848 groups",
+        help="the SDK's clients (records), transactions and KIP-848 groups, or changing ACLs",
     )
     parser.add_argument("--durability", choices=("page-cache", "fsync"), default="page-cache")
     parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
@@ -200,8 +208,8 @@ def _tell_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
 def command(seed: int, options: argparse.Namespace) -> str:
     """How to run a seed again."""
     flags = f"--order {options.order}"
-    if options.workload == TRANSACTIONS:
-        flags = f"--workload {TRANSACTIONS} --nodes {options.nodes} {flags}"
+    if options.workload != RECORDS:
+        flags = f"--workload {options.workload} --nodes {options.nodes} {flags}"
     elif options.nodes == ONE_NODE:
         flags = f"--durability {options.durability} {flags}"
     else:

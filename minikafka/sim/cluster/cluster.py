@@ -67,6 +67,7 @@ class SimCluster:
             parameters.settings,
             dynamic_voters=parameters.dynamic_voters,
             racks=parameters.racks,
+            users=parameters.users,
         )
         self.nodes: dict[int, BrokerNode] = {
             plan.node_id: node for plan, node in zip(plans, made, strict=True)

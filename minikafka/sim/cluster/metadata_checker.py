@@ -39,7 +39,8 @@ class _Known(NamedTuple):
 
 
 class MetadataChecker:
-    """`image` is the committed metadata, `end_offset` where it ends.
+    """`image` is the committed metadata, `end_offset` where it ends, and `committed_at_start`
+    where it ended when the process of each node began.
 
     The functions in `before` and `after` are called before and after each batch is replayed.
     """
@@ -47,6 +48,7 @@ class MetadataChecker:
     def __init__(self, nodes: dict[int, BrokerNode], voters: list[int], findings: Findings) -> None:
         self.image = MetadataImage()
         self.end_offset = 0
+        self.committed_at_start: dict[int, int] = {}
         self.leaders: dict[int, int] = {}
         self.before: list[Callable[[MetadataImage], None]] = []
         self.after: list[OnReplayed] = []
@@ -85,6 +87,7 @@ class MetadataChecker:
 
     def began(self, node_id: int) -> None:
         """A process has started: read its log from the beginning."""
+        self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)
 
     def committed(self, node_id: int, end_offset: int, epoch: int) -> None:

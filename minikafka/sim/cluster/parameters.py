@@ -71,7 +71,7 @@ class ClusterParameters(NamedTuple):
     delete records and cancel reassignments. A coordinator loads `load_bytes` of its log at a time.
     With `racks` consumers fetch from followers. `refusals` times coordinators' writes are refused.
     With `busy_at_s` producers keep their pace only around these moments, and write little
-    otherwise.
+    otherwise. `users` log in at a listener of their own.
     """
 
     topology: str
@@ -88,6 +88,7 @@ class ClusterParameters(NamedTuple):
     load_bytes: int = 64 << 10
     racks: bool = False
     refusals: int = 0
+    users: tuple[str, ...] = ()
     # The workload of `scenario`.
     topics: tuple[TopicPlan, ...] = ()
     writers: int = 0

@@ -2,6 +2,7 @@
 format` leaves them on each machine.
 """
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from minikafka.controller.activation import bootstrap_feature_records
@@ -14,6 +15,7 @@ from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode
 
 CONTROLLER_PORT: Final = PORT + 1
+LOGIN_PORT: Final = PORT + 2
 _CONTROLLER_IDS_FROM: Final = 11
 
 
@@ -64,8 +66,12 @@ def make_nodes(
     *,
     dynamic_voters: bool,
     racks: bool = False,
+    users: Sequence[str] = (),
 ) -> list[BrokerNode]:
-    """The machines of a cluster, formatted and not yet started."""
+    """The machines of a cluster, formatted and not yet started.
+
+    `users` log in at `LOGIN_PORT` of brokers by PLAIN, each with its name as its password.
+    """
     if racks:
         settings = {**settings, "replica.selector.class": RACK_AWARE}
     random = loop.stream("format")
@@ -102,6 +108,12 @@ def make_nodes(
         own = {**settings, **quorum, **_identity(plan)}
         if racks and plan.is_broker:
             own["broker.rack"] = rack_of(plan.node_id)
+        if users and plan.is_broker:
+            own["listeners"] += f",LOGIN://{plan.machine}:{LOGIN_PORT}"
+            own |= login_settings("LOGIN", users)
+            own["listener.security.protocol.map"] = (
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT"
+            )
         node = BrokerNode(loop, plan.machine, own, cluster_id=cluster_id)
         mount = node.disk.mount()
         meta = MetaProperties(plan.node_id, cluster_id, directory_id)
@@ -109,6 +121,17 @@ def make_nodes(
         mount.fsync_dir_now(LOG_DIR)
         nodes.append(node)
     return nodes
+
+
+def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
+    """PLAIN on a listener, for users whose passwords are their names."""
+    prefix = f"listener.name.{listener.lower()}"
+    passwords = " ".join(f'user_{user}="{user}"' for user in users)
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule"
+    return {
+        f"{prefix}.sasl.enabled.mechanisms": "PLAIN",
+        f"{prefix}.plain.sasl.jaas.config": f"{module} required {passwords};",
+    }
 
 
 def rack_of(number: int) -> str:

@@ -1,0 +1,71 @@
+"""One seed of the workload `rights`: the clusters and faults of `cluster`, with an authorizer."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from minikafka.settings.authorizer import STANDARD_AUTHORIZER
+from minikafka.sim.cluster import findings
+from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.final_state import read_all
+from minikafka.sim.cluster.parameters import FAULTS, random_parameters
+from minikafka.sim.cluster.schedule import Fault, draw_schedule
+from minikafka.sim.loop import simulation
+from minikafka.sim.rights.checker import RightsChecker
+from minikafka.sim.rights.clients import TOPICS, Operator, Tenant
+from minikafka.sim.scheduler import Order
+
+BRANCHES: Final = (
+    "WRITE allowed",
+    "WRITE denied",
+    "READ allowed",
+    "READ denied",
+    "ALTER_CONFIGS allowed",
+)
+_USERS: Final = ("alice", "bob")
+_SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
+_STAGGER_S: Final = 0.3
+
+
+async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault]) -> None:
+    loop, operator = cluster.loop, Operator(cluster)
+    clients = [operator, *(Tenant(cluster, user, checker) for user in _USERS)]
+    cluster.connect([client.name for client in clients])
+    await cluster.start(_STAGGER_S)
+    creating = loop.machine(operator.name).start(operator.create_topics)
+    await cluster.within(SETTLES_S, [creating], "the topics are not created")
+    tasks = [loop.machine(client.name).start(client.run) for client in clients]
+    await cluster.fault_injector.run(schedule)
+    await cluster.recover()
+    for client in clients:
+        client.stop()
+    await cluster.within(SETTLES_S, tasks, "clients cannot go on")
+
+    async def compare() -> None:
+        for topic in TOPICS:
+            checker.judge_log((await read_all(cluster.bootstrap, topic)).values())
+
+    if not cluster.findings.violations:
+        last = loop.machine("last").start(compare)
+        await cluster.within(SETTLES_S, [last], "the logs cannot be read")
+
+
+def run_rights(
+    seed: int,
+    *,
+    topology: str | None = None,
+    order: Order = "hosts",
+    faults: Sequence[str] = FAULTS,
+    keep: Sequence[int] | None = None,
+    with_trace: bool = False,
+    until_violated: bool = False,
+) -> ClusterOutcome:
+    """As `run_cluster`."""
+    with simulation(f"rights {seed}", order=order, limit_s=LIMIT_S) as loop:
+        loop.trace = [] if with_trace else None
+        drawn = random_parameters(loop.stream("climate").random, topology, faults)
+        parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
+        schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
+        cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
+        checker = RightsChecker(cluster)
+        cluster.play(_run(cluster, checker, schedule), until_violated=until_violated)
+        return cluster.outcome(seed, schedule, len(checker.sent) - len(checker.refused), 0)

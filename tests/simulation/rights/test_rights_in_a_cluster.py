@@ -1,0 +1,113 @@
+"""Rights across nodes: forwarded requests, the nodes' own, starts, and seeds with faults."""
+
+import asyncio
+import logging
+
+import pytest
+from harness.any_message import error_codes
+from simulation.mutant import Mutant
+from simulation.rights.stage import acl, creating, producing, simulated
+
+from minikafka.protocol.messages.create_acls import CreateAclsRequest
+from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.replication.fetched_partitions import FetchedPartitions
+from minikafka.security.authorizer.rights import Right
+from minikafka.sim.cluster.topologies import CONTROLLER_PORT
+from minikafka.sim.rights.checker import WITHOUT_THE_RIGHT
+from minikafka.sim.rights.scenario import BRANCHES, run_rights
+
+NO_SUPER_USERS = {"super.users": ""}
+
+
+@simulated("1+3")
+async def test_the_controller_judges_the_client_and_not_its_broker(stage):
+    await stage.grant(acl("alice", Right.CREATE_TOPIC, "alice-", prefix=True))
+    alice = await stage.connect("alice", "b2")
+    answer = await alice.ask(creating("alice-1", "other"))
+    assert {each.name: each.error_code for each in answer.topics} == {"alice-1": 0, "other": 29}
+    promotion = CreateAclsRequest(creations=[acl("alice", Right.ALTER_CLUSTER)])
+    assert error_codes(await alice.ask(promotion)) == {31}
+    assert (list(stage.image("c1").topics), len(stage.image("c1").acls)) == (["alice-1"], 1)
+
+
+@simulated("1+3")
+async def test_a_topic_comes_by_itself_with_the_rights_that_the_controller_knows(stage):
+    creation = acl("alice", Right.CREATE_TOPIC, "*")
+    await stage.grant(acl("alice", Right.DESCRIBE_TOPIC, "*"), creation)
+    alice = await stage.connect("alice", "b2")
+
+    async def ask_for(name):
+        answer = await alice.ask(MetadataRequest(topics=[MetadataRequestTopic(name=name)]))
+        await asyncio.sleep(1)
+        return answer.topics[0].error_code, name in stage.image("c1").topics
+
+    assert await ask_for("first") == (3, True)
+    await stage.revoke(creation)
+    assert await ask_for("second") == (29, False)
+
+
+@simulated("1+3", {"metadata.log.max.record.bytes.between.snapshots": "300"})
+async def test_a_broker_that_was_down_serves_nobody_by_the_acls_of_before(stage):
+    await stage.operate(creating("wages"))
+    await stage.grant(own := acl("alice", Right.WRITE_TOPIC, "wages"))
+    stage.nodes["b2"].crash(power=False)
+    await stage.revoke(own)
+    await stage.grant(acl("bob", Right.WRITE_TOPIC, "wages"))
+    await stage.start("b2")
+    for user, is_denied in (("alice", True), ("bob", False)):
+        answer = await (await stage.connect(user, "b2")).ask(producing("wages"), 12)
+        assert (29 in error_codes(answer)) == is_denied
+
+
+@simulated("3+3", NO_SUPER_USERS | {"allow.everyone.if.no.acl.found": "true"}, started=False)
+async def test_a_controller_without_its_acls_serves_super_users_alone(stage, caplog):
+    caplog.set_level(logging.INFO, "minikafka.authorizer")
+    await stage.start("c1")
+    stranger = await stage.connect(host="c1", port=CONTROLLER_PORT)
+    answer = await stranger.ask(DescribeClusterRequest(endpoint_type=2))
+    assert (answer.error_code, answer.error_message) == (41, "The ACLs are not loaded yet.")
+    assert "must be in super.users" in caplog.text
+
+
+@simulated("1+3", NO_SUPER_USERS, started=False)
+async def test_a_node_that_its_controller_refuses_does_not_start(stage):
+    await stage.start("c1")
+    stage.nodes["b1"].start()
+    async with asyncio.timeout(5):
+        await stage.nodes["b1"].down.wait()
+    assert "must be in super.users there, or have CLUSTER_ACTION" in str(stage.nodes["b1"].failure)
+
+
+@pytest.mark.parametrize(
+    ("settings", "named"),
+    [
+        ({"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer"}, "AclAuthorizer"),
+        ({"super.users": "User:a;admin"}, "as in User:admin"),
+    ],
+)
+def test_what_cannot_be_followed_ends_the_start(settings, named):
+    @simulated(settings=settings, started=False)
+    async def start(stage):
+        node = stage.nodes["b1"]
+        node.start()
+        await node.down.wait()
+        assert named in str(node.failure)
+        assert node.disk.used == 0
+
+    start()
+
+
+@pytest.mark.usefixtures("quiet")
+def test_nothing_is_done_without_the_right_whatever_fails():
+    outcomes = [run_rights(seed) for seed in range(3)]
+    assert [outcome.violations for outcome in outcomes] == [[]] * 3
+    assert set(BRANCHES) <= {branch for outcome in outcomes for branch in outcome.reached}
+
+
+@pytest.mark.usefixtures("quiet")
+def test_the_simulation_finds_a_session_that_keeps_its_rights():
+    def plant(patch):
+        patch.setattr(FetchedPartitions, "resolve_again", lambda self: None)
+
+    assert Mutant(plant, run_rights, (WITHOUT_THE_RIGHT,)).find() is not None

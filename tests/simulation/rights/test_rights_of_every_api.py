@@ -1,0 +1,281 @@
+"""Every served API states its rights, docs/security.md lists them, and each one is enforced.
+
+A new API is covered by itself: it is asked about resources named `r` by a user who may do
+everything but one of the stated things. `CASES` has those for which that is not enough.
+"""
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from harness.any_message import error_codes, request_of
+from simulation.rights.stage import CONTROLLER_LOGIN_PORT, acl, creating, simulated
+
+from minikafka.api.served_apis import SERVED, SERVED_BY_CONTROLLER
+from minikafka.dispatch.handlers import Api, handles
+from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
+from minikafka.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+)
+from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
+from minikafka.protocol.schema import fields_of
+from minikafka.records.builder import build_batch
+from minikafka.security.authorizer.rights import Right
+
+OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
+DENIALS = {right.denial for right in Right}
+APIS = {
+    **{(key, False): Api(key, ADVERTISED_BROKER[key], module) for key, module in SERVED.items()},
+    **{
+        (key, True): Api(key, ADVERTISED_CONTROLLER[key], module)
+        for key, module in SERVED_BY_CONTROLLER.items()
+    },
+}
+"""By key, and whether it is the controllers' listener."""
+
+
+class Case(NamedTuple):
+    """Who lacks all of `rights` is refused, and one of them is enough.
+
+    `fields` are set wherever the request has them. Refused means `code`, by default that of the
+    first right, or that the answer no longer `shows` something.
+    """
+
+    rights: tuple[Right, ...]
+    fields: dict
+    version: int | None
+    code: int | None
+    shows: Callable | None
+
+
+def case(*rights, version=None, code=None, shows=None, **fields):
+    return Case(rights, fields, version, code, shows)
+
+
+def of_configs(topic, group, cluster):
+    return [
+        case(topic, resource_type=2),
+        case(group, resource_type=32),
+        case(cluster, resource_type=4, resource_name="1"),
+        case(cluster, resource_type=16),
+    ]
+
+
+_ALTERED = of_configs(
+    Right.ALTER_TOPIC_CONFIGS, Right.ALTER_GROUP_CONFIGS, Right.ALTER_CLUSTER_CONFIGS
+)
+_NEW = {
+    "name": "new",
+    "num_partitions": 1,
+    "replication_factor": 1,
+    "assignments": [],
+    "configs": [],
+}
+_ACL = {"operation": 3, "permission_type": 3, "resource_type": 2, "resource_type_filter": 2}
+_IN_TRANSACTION = build_batch(
+    [(-1, None, b"x", ())], producer_id=7, producer_epoch=0, base_sequence=0, transactional=True
+)
+_CLUSTER_OPERATIONS = {
+    "include_cluster_authorized_operations": True,
+    "shows": lambda answer: answer.cluster_authorized_operations,
+}
+CASES = {
+    ApiKey.PRODUCE: [
+        case(Right.WRITE_TOPIC, acks=1),
+        case(Right.WRITE_TOPIC, acks=1, version=12),
+        case(Right.WRITE_TOPIC, acks=1, records=_IN_TRANSACTION),
+        case(Right.WRITE_TRANSACTIONAL_ID, acks=1, records=_IN_TRANSACTION),
+    ],
+    ApiKey.FETCH: [
+        case(Right.READ_TOPIC),
+        case(Right.READ_TOPIC, version=4),
+        case(Right.CLUSTER_ACTION, version=12, replica_id=2, code=29),
+    ],
+    ApiKey.METADATA: [
+        case(Right.DESCRIBE_TOPIC),
+        case(Right.DESCRIBE_TOPIC, version=9, name="missing", allow_auto_topic_creation=False),
+        case(Right.DESCRIBE_TOPIC, topics=None, shows=lambda answer: answer.topics),
+        case(Right.DESCRIBE_CLUSTER, version=9, **_CLUSTER_OPERATIONS),
+        case(Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER, version=9, name="new"),
+    ],
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: [case(Right.DESCRIBE_TOPIC, Right.CLUSTER_ACTION)],
+    ApiKey.FIND_COORDINATOR: [
+        case(Right.DESCRIBE_GROUP),
+        case(Right.DESCRIBE_TRANSACTIONAL_ID, key_type=1),
+        case(Right.CLUSTER_ACTION, key_type=2, coordinator_keys=["group:topic:0"]),
+    ],
+    ApiKey.LIST_GROUPS: [
+        case(
+            Right.DESCRIBE_GROUP,
+            Right.DESCRIBE_CLUSTER,
+            states_filter=[],
+            types_filter=[],
+            shows=lambda answer: answer.groups,
+        )
+    ],
+    ApiKey.CREATE_TOPICS: [
+        case(Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER, **_NEW, validate_only=True),
+        case(
+            Right.DESCRIBE_TOPIC_CONFIGS,
+            **_NEW,
+            validate_only=True,
+            shows=lambda answer: answer.topics[0].configs,
+        ),
+    ],
+    ApiKey.DELETE_TOPICS: [
+        case(Right.DESCRIBE_TOPIC, Right.DELETE_IN_CLUSTER, version=5, topic_names=["missing"]),
+        case(Right.DELETE_TOPIC, Right.DELETE_IN_CLUSTER, version=5),
+    ],
+    ApiKey.INIT_PRODUCER_ID: [
+        case(Right.WRITE_TRANSACTIONAL_ID),
+        case(Right.IDEMPOTENT_WRITE, Right.WRITE_TOPIC, transactional_id=None),
+    ],
+    ApiKey.ADD_PARTITIONS_TO_TXN: [
+        case(Right.CLUSTER_ACTION),
+        case(Right.WRITE_TRANSACTIONAL_ID, version=3),
+        case(Right.WRITE_TOPIC, version=3),
+    ],
+    ApiKey.WRITE_TXN_MARKERS: [case(Right.CLUSTER_ACTION, Right.ALTER_CLUSTER)],
+    ApiKey.DESCRIBE_ACLS: [case(Right.DESCRIBE_CLUSTER, **_ACL)],
+    ApiKey.CREATE_ACLS: [case(Right.ALTER_CLUSTER, **_ACL)],
+    ApiKey.DELETE_ACLS: [case(Right.ALTER_CLUSTER, **_ACL)],
+    ApiKey.DESCRIBE_CONFIGS: [
+        *of_configs(
+            Right.DESCRIBE_TOPIC_CONFIGS,
+            Right.DESCRIBE_GROUP_CONFIGS,
+            Right.DESCRIBE_CLUSTER_CONFIGS,
+        ),
+        case(Right.DESCRIBE_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
+    ],
+    ApiKey.ALTER_CONFIGS: _ALTERED,
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: [
+        *_ALTERED,
+        case(Right.ALTER_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
+    ],
+    ApiKey.DESCRIBE_CLUSTER: [case(Right.DESCRIBE_CLUSTER, **_CLUSTER_OPERATIONS)],
+    ApiKey.DESCRIBE_TRANSACTIONS: [
+        case(Right.DESCRIBE_TOPIC, shows=lambda answer: answer.transaction_states[0].topics)
+    ],
+    ApiKey.LIST_TRANSACTIONS: [
+        case(
+            Right.DESCRIBE_TRANSACTIONAL_ID,
+            state_filters=[],
+            producer_id_filters=[],
+            shows=lambda answer: answer.transaction_states,
+        )
+    ],
+    ApiKey.OFFSET_FETCH: [case(Right.DESCRIBE_TOPIC), case(Right.DESCRIBE_TOPIC, version=1)],
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS: [
+        case(Right.DESCRIBE_TOPIC),
+        case(Right.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),
+    ],
+}
+
+
+def cases_of(key, at_controller):
+    stated = APIS[key, at_controller].rights
+    is_the_quorums = at_controller and key is ApiKey.FETCH
+    special = [] if is_the_quorums else CASES.get(key, [])
+    special = [each for each in special if set(each.rights) <= set(stated)]
+    covered = {right for each in special for right in each.rights}
+    return [case(right) for right in stated if right not in covered] + special
+
+
+def name_everything(struct, version, topic_id, fields):
+    for field in fields_of(type(struct)):
+        if not field.in_version(version):
+            continue
+        if field.name in fields:
+            setattr(struct, field.name, fields[field.name])
+        elif field.struct is not None and field.is_array:
+            for element in getattr(struct, field.name):
+                name_everything(element, version, topic_id, fields)
+        elif field.type_name == "String" and field.name != "cluster_id":
+            setattr(struct, field.name, ["r"] if field.is_array else "r")
+        elif field.name == "topic_id":
+            struct.topic_id = topic_id
+
+
+async def furnish(stage):
+    """A topic, a group that reads it and a transaction that writes to it, each named `r`."""
+    await stage.operate(creating("r"))
+    for key_type in (0, 1):
+        await stage.operate(FindCoordinatorRequest(key_type=key_type, coordinator_keys=["r"]))
+    joining = ConsumerGroupHeartbeatRequest(
+        group_id="r",
+        member_id="m",
+        rebalance_timeout_ms=60_000,
+        subscribed_topic_names=["r"],
+        topic_partitions=[],
+    )
+    assert not (await stage.operate(joining)).error_code
+    producer = await stage.operate(
+        InitProducerIdRequest(transactional_id="r", transaction_timeout_ms=60_000)
+    )
+    adding = AddPartitionsToTxnRequest(
+        v3_and_below_transactional_id="r",
+        v3_and_below_producer_id=producer.producer_id,
+        v3_and_below_topics=[AddPartitionsToTxnTopic(name="r", partitions=[0])],
+    )
+    assert not error_codes(await stage.operate(adding, 3))
+    await stage.grant(*(acl("alice", right, "*") for right in Right))
+
+
+@pytest.mark.parametrize(
+    ("key", "at_controller"),
+    [place for place in APIS if place[0] not in OPEN_TO_ALL],
+    ids=lambda value: value.name if isinstance(value, ApiKey) else ("broker", "controller")[value],
+)
+@simulated()
+async def test_each_stated_right_is_enforced(stage, key, at_controller):
+    await furnish(stage)
+    topic_id = stage.image().topics["r"].topic_id
+    alice = await stage.connect("alice", port=CONTROLLER_LOGIN_PORT if at_controller else None)
+
+    async def is_refused(each, lacking):
+        denials = [acl("alice", right, "*", deny=True) for right in lacking]
+        version = each.version or APIS[key, at_controller].max_version
+        request = request_of(key, version)
+        name_everything(request, version, topic_id, each.fields)
+        await stage.grant(*denials)
+        answer = await alice.ask(request, version)
+        await stage.revoke(*denials)
+        if each.shows:
+            return not each.shows(answer)
+        found = error_codes(answer) & DENIALS
+        assert found <= {each.code or each.rights[0].denial}, answer
+        return bool(found)
+
+    cases = cases_of(key, at_controller)
+    assert cases, "only what is in OPEN_TO_ALL may be served without a right"
+    for each in cases:
+        assert await is_refused(each, each.rights), each
+    for each in cases:  # These take effect, so they come last.
+        for right in each.rights:
+            assert not await is_refused(each, set(each.rights) - {right}), (each, right)
+
+
+def test_a_handler_cannot_be_declared_without_its_rights():
+    with pytest.raises(AssertionError, match="must state the rights"):
+        handles(ApiKey.PRODUCE)
+
+
+def test_the_manual_lists_the_rights_of_every_api():
+    text = (Path(__file__).parents[3] / "docs/security.md").read_text()
+    table = text.partition("| right | APIs |\n")[2].partition("\n\n")[0]
+    listed = {
+        (operation, resource, api)
+        for operation, resource, apis in re.findall(r"\| (\w+) on (\w+) \| (.*) \|", table)
+        for api in re.findall(r"`(\w+)`", apis)
+    }
+    stated = {
+        (right.operation.name, right.resource_type.name, key.name.title().replace("_", ""))
+        for (key, _), api in APIS.items()
+        for right in api.rights
+    }
+    assert listed == stated
