@@ -144,9 +144,10 @@ class QuorumController:
         own time-out is over first (it may still happen).
         """
         caller = caller or THIS_NODE
-        if self._is_active and caller.acl_generation is not None:
+        is_new = self._is_active and self._quorum.image.offset < self._activation_offset
+        if is_new and caller.acl_generation is not None:
             # Rights go by the committed ACLs, and a new leader learns only now what is committed.
-            await self._quorum.committed(self._activation_offset)
+            await self._quorum.committed(self._quorum.log_end_offset - 1)
         if request.api_key in COMMANDS:
             require_rights(request, caller)
         if not (self._is_active and self._quorum.is_leader):

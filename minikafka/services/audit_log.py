@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.security.authorizer.caller import Caller
     from minikafka.security.authorizer.rights import Right
 
 logger = logging.getLogger("minikafka.authorizer")
@@ -29,10 +28,10 @@ class AuditLog:
         self._told: set[str] = set()
         self._window_end = clock() + WINDOW_S
 
-    def denied(self, caller: Caller, right: Right, name: str) -> None:
+    def denied(self, principal: str, host: str, right: Right, name: str) -> None:
         """A request was refused, as a whole or in a part, for want of `right` on `name`."""
         self._tell(
-            f"{str(caller.principal)!r} from {caller.host} is denied {right.operation.name} on "
+            f"{principal!r} from {host} is denied {right.operation.name} on "
             f"{right.resource_type.name} {name[:_MAX_NAME]!r}"
         )
 

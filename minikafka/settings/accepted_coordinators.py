@@ -111,7 +111,8 @@ share.coordinator.cold.partition.snapshot.interval.ms: int = 300000, 1.., intern
 share.coordinator.state.topic.prune.interval.ms: int = 300000, 1.., internal
     How often the start of __share_group_state is cut off.
 group.consumer.regex.refresh.interval.ms: int = 600000, 10000.., internal
-    How often regular expressions of subscriptions are resolved anew.
+    How often regular expressions of subscriptions are resolved anew. Here they are within about ten
+    seconds of a change of topics or ACLs.
 group.share.initialize.retry.interval.ms: int = 30000, 1.., internal
     The pause before a share state that was not initialized is tried again.
 group.share.persister.class.name: string = \

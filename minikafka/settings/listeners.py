@@ -284,7 +284,7 @@ class ListenerSettings(Declared):
         "early.start.listeners",
         kind=LIST,
         acted_upon=False,
-        doc="Listeners that open before the authorizer is ready.",
+        doc="Listeners that open before the ACLs are loaded. Here the controllers' always do.",
     )
     minikafka_send_path = setting(
         "minikafka.send.path",

@@ -48,7 +48,7 @@ class Caller:
         """None if it has the right; else the error to answer with, and the refusal is logged."""
         if self._authorizer is None or self.may(right, name):
             return None
-        self._authorizer.audit.denied(self, right, name)
+        self._authorizer.audit.denied(str(self.principal), self.host, right, name)
         return KafkaError(right.denial)
 
     def require(self, right: Right, name: str = CLUSTER_NAME) -> None:

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from minikafka.protocol.records.metadata.access_control_entry_record import (
         AccessControlEntryRecord,
     )
-    from minikafka.security.authorizer.caller import Caller
     from minikafka.security.authorizer.rights import Right
     from minikafka.settings.broker import BrokerSettings
 
@@ -49,7 +48,7 @@ _MAX_REMEMBERED_NAME: Final = 255
 class Audit(Protocol):
     """Who is told of refusals."""
 
-    def denied(self, caller: Caller, right: Right, name: str) -> None:
+    def denied(self, principal: str, host: str, right: Right, name: str) -> None:
         """A request was refused, as a whole or in a part, for want of `right` on `name`."""
 
     def too_early(self, principal: str) -> None:

@@ -77,8 +77,8 @@ class _Client:
 class Operator(_Client):
     """A super user. The checker learns from the metadata log what has come of its requests."""
 
-    def __init__(self, cluster: SimCluster) -> None:
-        super().__init__(cluster, "operator", pause_s=0.6)
+    def __init__(self, cluster: SimCluster, name: str) -> None:
+        super().__init__(cluster, name, pause_s=0.6)
         self._client = ProtocolClient(cluster, self.name)
 
     async def create_topics(self) -> None:

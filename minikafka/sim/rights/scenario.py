@@ -27,11 +27,11 @@ _STAGGER_S: Final = 0.3
 
 
 async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault]) -> None:
-    loop, operator = cluster.loop, Operator(cluster)
-    clients = [operator, *(Tenant(cluster, user, checker) for user in _USERS)]
+    loop, creator = cluster.loop, Operator(cluster, "creator")
+    clients = [Operator(cluster, "operator"), *(Tenant(cluster, user, checker) for user in _USERS)]
     cluster.connect([client.name for client in clients])
     await cluster.start(_STAGGER_S)
-    creating = loop.machine(operator.name).start(operator.create_topics)
+    creating = loop.machine(creator.name).start(creator.create_topics)
     await cluster.within(SETTLES_S, [creating], "the topics are not created")
     tasks = [loop.machine(client.name).start(client.run) for client in clients]
     await cluster.fault_injector.run(schedule)

@@ -54,7 +54,7 @@ class Case(NamedTuple):
 
 
 def case(*rights, version=None, code=None, shows=None, **fields):
-    return Case(rights, fields, version, code, shows)
+    return Case(rights, {"timeout_ms": 1000} | fields, version, code, shows)
 
 
 def of_configs(topic, group, cluster):
@@ -169,7 +169,10 @@ CASES = {
             shows=lambda answer: answer.transaction_states,
         )
     ],
-    ApiKey.OFFSET_FETCH: [case(Right.DESCRIBE_TOPIC), case(Right.DESCRIBE_TOPIC, version=1)],
+    ApiKey.OFFSET_FETCH: [
+        case(Right.DESCRIBE_TOPIC, member_id=None),
+        case(Right.DESCRIBE_TOPIC, version=1),
+    ],
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: [
         case(Right.DESCRIBE_TOPIC),
         case(Right.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),

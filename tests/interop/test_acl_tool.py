@@ -1,0 +1,38 @@
+"""`kafka-acls` gives, lists and takes rights, and a client gets what they say."""
+
+from pathlib import Path
+
+import confluent_kafka
+from harness.broker import RunningBroker
+from harness.java import tool
+
+from minikafka.settings.authorizer import STANDARD_AUTHORIZER
+
+SETTINGS = {
+    "authorizer.class.name": STANDARD_AUTHORIZER,
+    "allow.everyone.if.no.acl.found": "true",  # the tool and the node are ANONYMOUS, too
+    "auto.create.topics.enable": "true",
+}
+
+
+def delivery_error(bootstrap: str, topic: str) -> str | None:
+    errors = []
+    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap})
+    producer.produce(topic, b"x", on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(30) == 0
+    return None if errors[0] is None else errors[0].name()
+
+
+def test_rights_are_given_listed_and_taken(tmp_path: Path) -> None:
+    with RunningBroker(tmp_path, SETTINGS) as broker:
+        at = ("--bootstrap-server", broker.bootstrap)
+        shop = ("--topic", "shop.", "--resource-pattern-type", "prefixed")
+        tool("kafka-acls", *at, "--add", "--allow-principal", "User:alice", "--producer", *shop)
+        covering = ("--topic", "shop.orders", "--resource-pattern-type", "match")
+        listed = tool("kafka-acls", *at, "--list", *covering)
+        assert "resourceType=TOPIC, name=shop., patternType=PREFIXED" in listed
+        for operation in ("WRITE", "CREATE", "DESCRIBE"):
+            assert f"User:alice, host=*, operation={operation}, permissionType=ALLOW" in listed
+        assert delivery_error(broker.bootstrap, "shop.orders") == "TOPIC_AUTHORIZATION_FAILED"
+        tool("kafka-acls", *at, "--remove", "--force", *shop)
+        assert delivery_error(broker.bootstrap, "shop.orders") is None

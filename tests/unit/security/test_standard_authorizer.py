@@ -1,0 +1,206 @@
+"""StandardAuthorizer's rules, and the ACLs that the controller makes and removes for it."""
+
+import random
+import uuid
+from functools import partial
+
+import pytest
+
+from minikafka.controller.controller import ClusterController
+from minikafka.controller.decision import ControllerRequestContext
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.runtime.entropy import random_uuid
+from minikafka.security.authorizer.caller import Caller
+from minikafka.security.authorizer.rights import Right
+from minikafka.security.authorizer.standard_authorizer import StandardAuthorizer
+from minikafka.services.audit_log import MAX_LINES_PER_WINDOW, WINDOW_S, AuditLog
+from minikafka.settings.authorizer import STANDARD_AUTHORIZER
+from minikafka.settings.broker import BrokerSettings
+
+
+def acl(text, **fields):
+    """`ALLOW alice READ shop`, on a topic; `shop…` is a prefix."""
+    permission, user, operation, name = text.split()
+    fields = {
+        "resource_type": ResourceType.TOPIC,
+        "resource_name": name.removesuffix("…"),
+        "resource_pattern_type": PatternType.PREFIXED if "…" in name else PatternType.LITERAL,
+        "principal": f"User:{user}",
+        "host": "*",
+        "operation": AclOperation[operation],
+        "permission_type": PermissionType[permission],
+    } | fields
+    return AclCreation(**fields)
+
+
+class World:
+    def __init__(self, *acls):
+        values = {
+            "authorizer.class.name": STANDARD_AUTHORIZER,
+            "super.users": "User:CN=a,O=b; User:root",
+        }
+        settings, source = BrokerSettings.parse(values), random.Random(1)
+        self.controller = ClusterController(
+            cluster_id=str(uuid.UUID(int=1)),
+            settings=settings,
+            random=source,
+            new_uuid=partial(random_uuid, source),
+        )
+        self.now_s = 0.0
+        self.authorizer = StandardAuthorizer(
+            settings,
+            self.controller.image,
+            is_loaded=lambda: True,
+            audit=AuditLog(lambda: self.now_s),
+        )
+        self.create(*(acl(each) if isinstance(each, str) else each for each in acls))
+
+    def take(self, request):
+        decision = self.controller.decide(request, ControllerRequestContext(3, 0))
+        offset = self.controller.image.offset + 1 + len(decision.records)
+        self.controller.replay(decision.records, last_offset=offset, epoch=1, wall_ms=0)
+        return decision.response
+
+    def create(self, *acls):
+        return [
+            each.error_code for each in self.take(CreateAclsRequest(creations=list(acls))).results
+        ]
+
+    def caller(self, user="alice", host="192.0.2.1"):
+        return Caller(KafkaPrincipal("User", user), host, self.authorizer)
+
+
+@pytest.mark.parametrize(
+    ("acls", "operations"),
+    [
+        ([], ""),
+        (["ALLOW alice READ shop"], "READ DESCRIBE"),
+        (["ALLOW * WRITE *"], "WRITE DESCRIBE"),
+        (["ALLOW alice DELETE s…", "ALLOW alice READ shop.x…"], "DELETE DESCRIBE"),
+        (["ALLOW alice ALTER shop…"], "ALTER DESCRIBE"),
+        (["ALLOW alice CREATE shop"], "CREATE"),
+        (["ALLOW alice ALTER_CONFIGS shop"], "ALTER_CONFIGS DESCRIBE_CONFIGS"),
+        (["ALLOW alice READ shop", "DENY alice READ sh…"], "DESCRIBE"),
+        (["ALLOW alice READ shop", "DENY * DESCRIBE *"], "READ"),
+        (["ALLOW alice ALL shop", "DENY * ALL s…"], ""),
+        (["ALLOW Alice ALL shop", "ALLOW alice ALL sho", "ALLOW alice ALL sh*"], ""),
+        (["ALLOW alice ALL *…", acl("ALLOW alice ALL shop", resource_type=3)], ""),
+    ],
+)
+def test_what_alice_may_do_with_the_topic_shop(acls, operations):
+    found = World(*acls).caller().authorized_operations(ResourceType.TOPIC, "shop")
+    assert {each.name for each in AclOperation if found >> each & 1} == set(operations.split())
+
+
+@pytest.mark.parametrize("user", ["root", "CN=a,O=b"])
+def test_no_denial_stops_a_super_user(user):
+    assert World("DENY * ALL *").caller(user).may(Right.READ_TOPIC, "shop")
+
+
+@pytest.mark.parametrize(
+    ("in_acl", "address", "matches"),
+    [
+        ("192.0.2.1", "192.0.2.1", True),
+        ("192.0.2.1", "192.0.2.10", False),
+        ("192.0.2.1", "::ffff:192.0.2.1", True),
+        ("localhost", "127.0.0.1", False),
+        ("0:0:0:0:0:0:0:1", "::1", True),
+        ("fe80:0:0:0:0:0:0:ab", "fe80::ab%eth0", True),
+    ],
+)
+def test_hosts_are_addresses_as_java_writes_them(in_acl, address, matches):
+    world = World(acl("ALLOW alice READ shop", host=in_acl))
+    assert world.caller(host=address).may(Right.READ_TOPIC, "shop") == matches
+    assert not world.caller(host="198.51.100.1").may(Right.READ_TOPIC, "shop")
+
+
+@pytest.mark.parametrize(
+    ("acls", "expected"),
+    [
+        (["ALLOW alice WRITE shop"], True),
+        (["ALLOW alice READ shop", "ALLOW bob WRITE shop"], False),
+        (["ALLOW alice WRITE shop", "DENY alice ALL shop"], False),
+        (["ALLOW alice WRITE shop…", "DENY alice WRITE shop"], True),
+        (["ALLOW alice WRITE shop…", "DENY * WRITE sh…"], False),
+        (["ALLOW alice WRITE sh…", "DENY alice WRITE shop…"], True),
+        (["ALLOW alice WRITE *", "DENY alice WRITE h…", "DENY alice WRITE *…"], True),
+        (["ALLOW alice WRITE shop", "DENY alice WRITE *"], False),
+    ],
+)
+def test_whether_there_is_any_topic_to_write_to(acls, expected):
+    assert World(*acls).caller().may_on_any(Right.WRITE_TOPIC) == expected
+
+
+def test_each_binding_fails_alone_and_none_is_stored_twice():
+    world, good = World(), acl("ALLOW alice READ shop")
+    bad = [{"resource_name": ""}, {"resource_type": 4}, {"principal": "alice"}]
+    assert world.create(good, *(acl("ALLOW a READ b", **each) for each in bad), good) == [
+        0,
+        42,
+        42,
+        42,
+        0,
+    ]
+    assert (world.create(good), len(world.controller.image.acls)) == ([0], 1)
+    with pytest.raises(KafkaError, match="UNKNOWN_SERVER_ERROR"):
+        world.create(acl("ALLOW bob READ shop"), acl("ALLOW alice ANY shop"))
+
+
+@pytest.mark.parametrize(
+    ("wanted", "removed"),
+    [
+        ({}, "* s shop shop wages"),
+        ({"resource_name_filter": "shop"}, "shop shop"),
+        ({"resource_name_filter": "shop", "pattern_type_filter": PatternType.LITERAL}, "shop"),
+        (
+            {"resource_name_filter": "shop", "pattern_type_filter": PatternType.MATCH},
+            "* s shop shop",
+        ),
+        ({"resource_name_filter": "*", "pattern_type_filter": PatternType.MATCH}, "*"),
+        ({"pattern_type_filter": PatternType.PREFIXED}, "s shop"),
+        ({"principal_filter": "User:*"}, "wages"),
+        ({"operation": AclOperation.READ}, "s shop"),
+        ({"permission_type": PermissionType.DENY}, "shop"),
+        ({"host_filter": "192.0.2.1"}, ""),
+        ({"resource_type_filter": ResourceType.GROUP}, ""),
+    ],
+)
+def test_what_a_filter_removes(wanted, removed):
+    world = World(
+        "ALLOW a ALL *",
+        "ALLOW a READ s…",
+        "ALLOW a READ shop",
+        "DENY a WRITE shop…",
+        "ALLOW * ALL wages",
+    )
+    anything = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+    anything |= dict.fromkeys(
+        ("resource_type_filter", "pattern_type_filter", "operation", "permission_type"), 1
+    )
+    twice = [DeleteAclsFilter(**anything | wanted)] * 2
+    for result in world.take(DeleteAclsRequest(filters=twice)).filter_results:
+        assert sorted(each.resource_name for each in result.matching_acls) == removed.split()
+    assert len(world.controller.image.acls) == 5 - len(removed.split())
+
+
+def test_a_copy_of_the_image_keeps_its_own_acls():
+    world = World("ALLOW alice READ sh…")
+    copy = world.controller.image.copy()
+    copy.acls.remove(next(iter(copy.acls)))
+    assert world.caller().may(Right.READ_TOPIC, "shop")
+    assert copy.acls.applying_to(ResourceType.TOPIC, "shop") == []
+
+
+def test_refusals_cannot_flood_the_log(caplog):
+    caplog.set_level("INFO", "minikafka.authorizer")
+    world = World()
+    for number in range(2 * MAX_LINES_PER_WINDOW):
+        world.caller().denial(Right.READ_TOPIC, str(number))
+    assert len(caplog.records) == MAX_LINES_PER_WINDOW + 1
+    world.now_s += WINDOW_S
+    world.caller().denial(Right.READ_TOPIC, "0")
+    assert caplog.messages[-1] == "'User:alice' from 192.0.2.1 is denied READ on TOPIC '0'"
