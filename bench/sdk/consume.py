@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterable
+from typing import Any
+
 from aiokafka import AIOKafkaConsumer  # type: ignore[import-untyped]  # it has no types
 from confluent_kafka import Consumer as ConfluentConsumer
 from confluent_kafka import TopicPartition
@@ -12,17 +15,21 @@ from minikafka_client import Consumer
 _AT_ONCE = 500
 
 
+async def _iterate(consumer: AsyncIterable[Any], count: int) -> float:
+    seen = 0
+    timer = CpuTimer()
+    async for record in consumer:
+        _ = record.key, record.value, record.headers
+        seen += 1
+        if seen == count:
+            break
+    return timer.us_per_record(seen)
+
+
 async def async_for(load: Workload) -> float:
     """The SDK's `async for`."""
-    count, seen = len(load.orders), 0
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
-        timer = CpuTimer()
-        async for record in consumer:
-            _ = record.key, record.value, record.headers
-            seen += 1
-            if seen == count:
-                break
-        return timer.us_per_record(seen)
+        return await _iterate(consumer, len(load.orders))
 
 
 async def batches(load: Workload, *, values_only: bool = False) -> float:
@@ -44,17 +51,10 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
 
 async def aiokafka(load: Workload) -> float:
     """aiokafka's `async for`."""
-    count, seen = len(load.orders), 0
     async with AIOKafkaConsumer(
         load.topic, bootstrap_servers=load.bootstrap, auto_offset_reset="earliest"
     ) as consumer:
-        timer = CpuTimer()
-        async for record in consumer:
-            _ = record.key, record.value, record.headers
-            seen += 1
-            if seen == count:
-                break
-        return timer.us_per_record(seen)
+        return await _iterate(consumer, len(load.orders))
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
