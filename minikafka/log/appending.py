@@ -17,6 +17,9 @@ from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, ha
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.buffers import Buffer
 
+_RECENT_BATCHES = 16
+"""Of so many the position is kept; who is further behind shares one search among more."""
+
 
 class LogAppender:
     """Writes to the active segment of one log and moves its log end offset."""
@@ -133,7 +136,10 @@ class LogAppender:
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
         """Let segment, log end and producer state follow a batch that is in the file now."""
         segments = self._segments
-        segment = segments.active
+        segment, recent = segments.active, segments.recent_positions
+        if len(recent) >= _RECENT_BATCHES:
+            del recent[next(iter(recent))]
+        recent[base_offset] = segment.size
         last_offset = base_offset + header.last_offset_delta
         segment.batch_appended(
             last_offset, header.max_timestamp, len(batch), segments.index_interval_bytes

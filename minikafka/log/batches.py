@@ -96,6 +96,15 @@ def batch_holding(
     return position, length + LOG_OVERHEAD_BYTES, base_offset, last_offset
 
 
+def begins_with_batch(data: bytes, base_offset: int) -> bool:
+    """Whether `data` begins with a whole batch of that base offset."""
+    if len(data) < HEADER_BYTES:
+        return False
+    found, length, magic, _ = _unpack_short_header(data)
+    fits: bool = _MINIMUM_LENGTH <= length <= len(data) - LOG_OVERHEAD_BYTES
+    return fits and found == base_offset and magic == MAGIC
+
+
 def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:
     """(position, header) of each batch of file[position:end]; raises NoBatchError if cut short.
 

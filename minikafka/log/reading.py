@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from operator import attrgetter
 
+from minikafka.log.batches import begins_with_batch
 from minikafka.log.integrity import verified_aborted_transactions, verify_preexisting
 from minikafka.log.leader_epochs import LeaderEpochs
 from minikafka.log.log_state import LogState
@@ -14,7 +15,7 @@ from minikafka.log.segment import Segment
 from minikafka.log.segments import LogSegments
 from minikafka.log.transaction_index import AbortedTransaction
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.disk import DataFile, FileRegion
+from minikafka.runtime.disk import FileRegion
 
 
 class LogRead:
@@ -59,18 +60,7 @@ class LogReader:
         min_one_batch: bool,
         min_bytes: int = 0,
     ) -> LogRead:
-        """What `locate` finds, as a region."""
-        found = self.locate(offset, max_bytes, max_offset, min_one_batch, min_bytes)
-        if found is None:
-            return NOTHING
-        file, position, size = found
-        return LogRead(file.region(position, size), size)
-
-    def locate(
-        self, offset: int, max_bytes: int, max_offset: int, min_one_batch: bool, min_bytes: int
-    ) -> tuple[DataFile, int, int] | None:
-        """(file, position, size) of the batches from the one that holds `offset` on, below
-        `max_offset` (exclusive); None if there are none.
+        """Batches from the one that holds `offset` on, below `max_offset` (exclusive).
 
         What is beyond `max_bytes` is left out, and the batch that this cuts in two as well, where
         the index tells its start and `min_bytes` remain. A first batch larger than `max_bytes`
@@ -82,7 +72,7 @@ class LogReader:
         if offset < log.log_start_offset or offset > end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
         if offset >= max_offset or offset == end_offset:
-            return None
+            return NOTHING
         segment = segments.active
         if offset < segment.base_offset:
             segment = segments.at(offset)
@@ -90,28 +80,47 @@ class LogReader:
         if not first_size:
             following = self._next_with_batch(segment, offset)
             if following is None:
-                return None
+                return NOTHING
             segment = following
             position, first_size, first_offset, _ = segment.find(offset)
         if position < segment.preexisting_bytes:
             # Where no batch holds the offset, one before may be it, its base offset damaged.
             start = position if first_offset <= offset else 0
             self._verify(segment, start, position + first_size)
-        is_to_end = max_offset >= end_offset
-        size = (segment.size if is_to_end else segments.bytes_below(segment, max_offset)) - position
+        size = self._bytes_below(segment, max_offset) - position
         if size <= 0 or first_offset >= max_offset:
-            return None
+            return NOTHING
         if size > max_bytes:
             size = max_bytes
             if first_size > max_bytes:
                 if not min_one_batch:
-                    return None
+                    return NOTHING
                 size = first_size
             else:
                 size = _without_cut_batch(segment, position, size, max(first_size, min_bytes))
         if position < segment.preexisting_bytes:
             self._verify(segment, position, position + size)
-        return segment.file, position, size
+        return LogRead(segment.file.region(position, size), size)
+
+    def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:
+        """All that `read` would find, without a search, for who follows the end of the log.
+
+        None unless `offset` is that of one of the last batches and all fits `max_bytes` (ADR 26).
+        """
+        log, segments = self._log, self._segments
+        positions, active = segments.recent_positions, segments.active
+        start = positions.get(offset)
+        end = active.size if max_offset == log.log_end_offset else positions.get(max_offset, 0)
+        if start is None or not 0 < end - start <= max_bytes or offset < log.log_start_offset:
+            return None
+        data = active.file.pread(end - start, start)
+        return data if len(data) == end - start and begins_with_batch(data, offset) else None
+
+    def _bytes_below(self, segment: Segment, max_offset: int) -> int:
+        """How far into the segment batches lie wholly below `max_offset`."""
+        if max_offset >= self._log.log_end_offset:
+            return segment.size
+        return self._segments.bytes_below(segment, max_offset)
 
     def _next_with_batch(self, segment: Segment, offset: int) -> Segment | None:
         """The next segment with a batch that reaches `offset`.

@@ -24,8 +24,9 @@ class LogSegments:
     """At least one segment: `all`, ascending; `base_offsets`, theirs; `active`, the last one.
 
     What the append path needs at hand: `segment_bytes` and `index_interval_bytes` from the topic's
-    settings; `last_batch_epoch`, the leader epoch of the last batch if the checkpoint has it.
-    Whatever else changes the segments resets that.
+    settings; `recent_positions`, where the last few batches lie, by their base offsets;
+    `last_batch_epoch`, the leader epoch of the last batch if the checkpoint has it. Whatever else
+    changes the segments resets the last two.
 
     `truncation_count` says how often the end of the log was truncated: what was read or flushed of
     it before is void. `wall_ms` is the time, as far as somebody has told.
@@ -44,6 +45,7 @@ class LogSegments:
         "index_interval_bytes",
         "last_batch_epoch",
         "on_files_deleted",
+        "recent_positions",
         "segment_bytes",
         "settings",
         "truncation_count",
@@ -84,6 +86,7 @@ class LogSegments:
         self.base_offsets = [segment.base_offset for segment in segments]
         self.active = segments[-1]
         self._recently_read = tuple(found for found in self._recently_read if found in segments)
+        self.recent_positions: dict[int, int] = {}
         self.last_batch_epoch = NO_EPOCH
         # Where the last offset asked for lies: (offset, segment, position).
         self._known_position = _NO_POSITION

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
 _VERSION_OF_TOPIC_IDS: Final = 13
 _AT_ONCE_BYTES: Final = 128 << 10
-"""So much of an answer is read while it is made (ADR 26); the rest stays in its files."""
+"""Of one answer, no more is read while it is made: it stays in memory until it is sent."""
 
 
 @dataclass(slots=True)
@@ -206,20 +206,28 @@ class PartitionReader:
             fetch.has_read_all = True
             return None
         limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
+        records: bytes | FileRegion | None
         try:
-            found = log.reader.locate(offset, limit, bound, not answer_bytes, params.min_bytes)
-            if found is None:
-                fetch.has_read_all = offset >= bound
-                return None
-            file, position, size = found
-            records: bytes | FileRegion = b""
-            if params.min_bytes <= answer_bytes + size <= self._at_once_bytes:
-                records = file.pread(size, position)
-            if len(records) != size:  # also of a file that has lost its end: the sender tells
-                records = file.region(position, size)
+            records = log.reader.read_recent(
+                offset, bound, min(limit, self._at_once_bytes - answer_bytes)
+            )
+            if records is not None:
+                size = len(records)
+            else:
+                found = log.read(
+                    offset,
+                    limit,
+                    max_offset=bound,
+                    min_one_batch=not answer_bytes,
+                    min_bytes=params.min_bytes,
+                )
+                records, size = found.region, found.size
         except OSError as error:
             self.replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        if records is None:
+            fetch.has_read_all = offset >= bound
+            return None
         high_watermark = partition.high_watermark
         stable = log.last_stable_offset(high_watermark)
         return PartitionRead(records, size, high_watermark, stable, log.log_start_offset)

@@ -2,7 +2,9 @@
 
 from itertools import accumulate
 from pathlib import Path
+from random import Random
 
+import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
 
 from minikafka.log.partition_log import PartitionLog
@@ -38,6 +40,37 @@ def test_what_is_asked_for_at_least_is_not_left_out(tmp_path: Path) -> None:
     log, ends = log_of(tmp_path / "t-0", [16_000] * 8)
     assert len(read(log, 2, 1 << 16, 16, 1 << 16)) == 1 << 16
     assert len(read(log, 2, 1 << 16, 16, ends[3])) == ends[4] - ends[0]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_recent_read_finds_what_a_read_finds(tmp_path: Path, seed: int) -> None:
+    """While the log grows, rolls, and loses its end and its start."""
+    random = Random(seed)
+    log, _ = log_of(tmp_path / "t-0", [100])
+    found_count = 0
+    for _ in range(300):
+        append(log, batch(2, size=random.choice((25, 25, 500, 4500)), timestamp=NOW_MS))
+        if random.random() < 0.03:
+            log.truncate_to(max(log.log_start_offset, log.log_end_offset - random.randrange(9)))
+        if random.random() < 0.02:
+            log.advance_log_start(max(0, log.log_end_offset - random.randrange(9)))
+        for _ in range(10):
+            offset = log.log_end_offset - random.randrange(-1, 40)
+            bound = log.log_end_offset - random.choice((0, random.randrange(10)))
+            limit = random.randrange(1, 40_000)
+            if (data := log.reader.read_recent(offset, bound, limit)) is not None:
+                found_count += 1
+                assert data == read(log, offset, limit, bound, 0)
+    assert found_count > 100
+
+
+def test_a_recent_batch_that_is_damaged_on_disk_is_not_served(tmp_path: Path) -> None:
+    log, ends = log_of(tmp_path / "t-0", [100] * 8)
+    assert len(log.reader.read_recent(14, 16, 1 << 16)) == ends[7] - ends[6]
+    with (tmp_path / "t-0" / "00000000000000000000.log").open("r+b") as file:
+        file.seek(ends[6] + 16)
+        file.write(b"\7")
+    assert log.reader.read_recent(14, 16, 1 << 16) is None
 
 
 def test_an_index_that_leads_elsewhere_is_not_believed(tmp_path: Path) -> None:
