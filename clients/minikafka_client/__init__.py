@@ -53,7 +53,7 @@ _LAZY_NAMES: Final = {
         "ResourceType TopicDescription"
     ),
     "assignors": ("Assignor Subscription"),
-    "consumer": ("Consumer RebalanceHook"),
+    "consumer": ("Consumer RebalanceHook Stall"),
     "fetched": ("ConsumerRecord FetchedBatch TopicPartition"),
     "group_coordinator": ("GroupMetadata OffsetAndEpoch"),
     "offsets": ("FoundOffset EARLIEST LATEST MAX_TIMESTAMP"),
@@ -90,7 +90,7 @@ if TYPE_CHECKING:
         TransactionListing,
     )
     from minikafka_client.assignors import Assignor, Subscription
-    from minikafka_client.consumer import Consumer, RebalanceHook
+    from minikafka_client.consumer import Consumer, RebalanceHook, Stall
     from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
     from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
     from minikafka_client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, FoundOffset
@@ -184,6 +184,7 @@ __all__ = [
     "SentBatch",
     "SerializationError",
     "Service",
+    "Stall",
     "Subscription",
     "Timeout",
     "TlsError",

@@ -10,10 +10,15 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from heapq import heappop, heappush
 from itertools import count
-from time import time_ns
+from time import monotonic, time_ns
 
 WALL_TIME_NS: ContextVar[Callable[[], int]] = ContextVar("wall_time_ns", default=time_ns)
 """Where a `WallClock` takes the time from; a simulation puts its own into a process's context."""
+
+
+def real_time_s() -> float:
+    """Monotonic seconds that also pass while the loop is blocked, which uvloop's time does not."""
+    return monotonic()
 
 
 class WallClock:

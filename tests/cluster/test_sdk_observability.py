@@ -1,15 +1,25 @@
 """Metrics and trace context of clients that talk to a broker."""
 
+import multiprocessing
 import re
 
 import pytest
 from harness.broker import RunningBroker
 from harness.documents import load_examples, table_rows
+from harness.sdk_topics import new_topic
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import SpanKind
 
-from minikafka_client import Consumer, ConsumerRecord, Producer, TraceContext
+from minikafka_client import (
+    BrokerError,
+    Consumer,
+    ConsumerRecord,
+    Producer,
+    TraceContext,
+    W3CTracer,
+)
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.opentelemetry import OpenTelemetryTracer
 
@@ -81,3 +91,124 @@ async def test_opentelemetry_spans_are_connected(shared_broker: RunningBroker) -
     created, processed = exporter.get_finished_spans()
     assert processed.parent.span_id == created.context.span_id
     assert not processed.status.is_ok
+
+
+def traced() -> tuple[OpenTelemetryTracer, TracerProvider, InMemorySpanExporter]:
+    provider, exporter = TracerProvider(shutdown_on_exit=False), InMemorySpanExporter()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+    return OpenTelemetryTracer(provider), provider, exporter
+
+
+async def test_spans_follow_the_conventions_for_kafka(shared_broker: RunningBroker) -> None:
+    (tracer, provider, exporter), topic = traced(), await new_topic(shared_broker)
+    async with Producer(shared_broker.bootstrap, tracer=tracer, client_id="shop") as producer:
+        producer.post(topic, None, key=b"order-1")
+        assert exporter.get_finished_spans() == ()
+    record = await first_record(shared_broker, topic)
+    with (
+        provider.get_tracer("application").start_as_current_span("request") as ambient,
+        tracer.for_client(group="billing").process(record),
+    ):
+        pass
+    sent, processed, _ = exporter.get_finished_spans()
+    both = {
+        "messaging.system": "kafka",
+        "messaging.destination.name": topic,
+        "messaging.destination.partition.id": "0",
+        "messaging.kafka.offset": 0,
+        "messaging.kafka.message.key": "order-1",
+        "messaging.kafka.message.tombstone": True,
+    }
+    host, port = shared_broker.bootstrap.split(":")
+    assert (sent.name, sent.kind) == (f"send {topic}", SpanKind.PRODUCER)
+    assert dict(sent.attributes) == both | {
+        "messaging.operation.name": "send",
+        "messaging.operation.type": "send",
+        "messaging.client.id": "shop",
+        "server.address": host,
+        "server.port": int(port),
+    }
+    assert (processed.name, processed.kind) == (f"process {topic}", SpanKind.CONSUMER)
+    assert dict(processed.attributes) == both | {
+        "messaging.operation.name": "process",
+        "messaging.operation.type": "process",
+        "messaging.consumer.group.name": "billing",
+    }
+    linked = [link.context.span_id for link in processed.links]
+    assert linked == [sent.context.span_id, ambient.get_span_context().span_id]
+
+
+async def test_a_send_span_tells_the_outcome(shared_broker: RunningBroker) -> None:
+    (tracer, _, exporter), topic = traced(), await new_topic(shared_broker)
+    async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:
+        await producer.send_many(topic, [b"x"] * 3)
+        with pytest.raises(TypeError):
+            producer.post(topic, "text")
+        with pytest.raises(BrokerError):
+            await producer.send(topic, bytes(2 << 20), key=b"\xff")
+    spans = exporter.get_finished_spans()
+    told = ("messaging.batch.message_count", "error.type", "messaging.kafka.message.key")
+    assert [(*map(span.attributes.get, told), span.status.is_ok) for span in spans] == [
+        (3, None, None, True),
+        (None, "TypeError", None, False),
+        (None, "MESSAGE_TOO_LARGE", None, False),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("states", "passed_on"),
+    [
+        ([b"a=1, b= 2,,c@d=3"], "a=1, b= 2,,c@d=3"),
+        ([b"a=1", b"", None, b"b=2"], "a=1,b=2"),
+        ([b"a=\xc3\xa9t,B=1,c,d=4=4,e=5"], "e=5"),
+        ([b"k%d=1" % n for n in range(33)], ",".join(f"k{n}=1" for n in range(32))),
+        ([b" , "], ""),
+    ],
+)
+def test_tracestate(states: list[bytes | None], passed_on: str) -> None:
+    headers = [("traceparent", TRACEPARENT), *(("TraceState", state) for state in states)]
+    assert TraceContext.from_headers(headers).state == passed_on
+
+
+@pytest.mark.parametrize(
+    ("header", "flags"),
+    [
+        (b" \t" + TRACEPARENT + b" ", "01"),
+        (TRACEPARENT[:-2] + b"02", "02"),
+        (TRACEPARENT[:-2] + b"09", "01"),
+        (b"cc" + TRACEPARENT[2:] + b"-later", "01"),
+    ],
+)
+def test_a_valid_traceparent_is_continued(header: bytes, flags: str) -> None:
+    record = ConsumerRecord("t", 0, 0, 0, None, b"", [("TraceParent", header)])
+    passed_on = TraceContext.from_headers(record.headers).to_headers()
+    assert passed_on == {"traceparent": TRACEPARENT[:-2].decode() + flags}
+    with traced()[0].process(record) as span:
+        assert span.get_span_context().trace_id == int("a" * 32, 16)
+
+
+async def test_a_new_trace_takes_nothing_of_a_forwarded_one(shared_broker: RunningBroker) -> None:
+    tracer, topic = W3CTracer(), await new_topic(shared_broker)
+    async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:
+        with tracer.trace() as context:
+            producer.post(topic, b"", headers={"TraceParent": TRACEPARENT, "tracestate": b"a=1"})
+    headers = (await first_record(shared_broker, topic)).headers
+    assert [(name, value.decode()) for name, value in headers] == [*context.to_headers().items()]
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork.*:DeprecationWarning")
+def test_a_forked_process_has_trace_ids_of_its_own() -> None:
+    tracer, fork = W3CTracer(), multiprocessing.get_context("fork")
+    ids = fork.SimpleQueue()
+
+    def begin_trace() -> None:
+        with tracer.trace() as context:
+            ids.put(context.trace_id)
+
+    child = fork.Process(target=begin_trace)
+    child.start()
+    child.join()
+    begin_trace()
+    assert child.exitcode == 0
+    assert ids.get() != ids.get()
+    ids.close()

@@ -13,7 +13,7 @@ from minikafka.protocol.types import Message
 from minikafka.runtime.entropy import random_source
 from minikafka_client.cluster.client_channel import ClientChannel
 from minikafka_client.cluster.connections import Connections
-from minikafka_client.cluster.lifetime import Lifetime
+from minikafka_client.cluster.lifetime import Lifetime, check_loop
 from minikafka_client.cluster.metadata import Metadata, TopicChange, TopicInfo
 from minikafka_client.cluster.updater import MetadataUpdater, Watcher
 from minikafka_client.cluster.versions import Request, unsupported
@@ -147,6 +147,7 @@ class Cluster:
         """Seconds until the deadline. Raises Timeout when it has passed, Closed."""
         if self.closed:
             raise Closed("the client is closed")
+        check_loop(self._loop)
         left = deadline - self._loop.time()
         if left <= 0.0005:
             raise Timeout(self.explain("timed out"))

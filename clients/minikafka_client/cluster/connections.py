@@ -61,7 +61,8 @@ class Connections:
         self._backoffs: dict[int, tuple[Backoff, float]] = {}
         self._loop = asyncio.get_running_loop()
         metrics.gauge(
-            "connection-count", lambda: sum(each.closed is None for each in self._channels.values())
+            "connection-count",
+            lambda: sum(each.closed is None for each in [*self._channels.values()]),
         )
 
     def connected(self, node_id: int) -> ClientChannel | None:

@@ -32,6 +32,19 @@ class Lifetime:
         return self.scope.spawn(coroutine, name)
 
 
+def check_loop(loop: asyncio.AbstractEventLoop) -> None:
+    """Raises ClientError unless the caller may touch a client that was started on this loop.
+
+    Elsewhere it would wait for ever, or write into sockets that it shares with its parent process.
+    """
+    running = asyncio._get_running_loop()
+    if running is not loop and (running is not None or loop.is_running() or loop.is_closed()):
+        raise ClientError(
+            "the client belongs to the event loop that started it: from another thread go through "
+            "asyncio.run_coroutine_threadsafe; for another loop or after a fork make a new client"
+        )
+
+
 async def shared_result(task: asyncio.Task[T]) -> T:
     """Await a task without passing a cancellation on to it. Raises what it raised, or Closed."""
     await asyncio.wait([task])

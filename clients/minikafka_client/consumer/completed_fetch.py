@@ -22,6 +22,7 @@ def buffer_records(
     A damaged batch ends this, and becomes the partition's error.
     """
     state.end_offset = data.last_stable_offset if read_committed else data.high_watermark
+    state.high_watermark = data.high_watermark
     view = data.records
     if not view:
         return 0

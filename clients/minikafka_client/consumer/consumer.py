@@ -27,6 +27,7 @@ from minikafka_client.consumer.settings import (
     topic_names,
     topic_pattern,
 )
+from minikafka_client.consumer.stalls import Stall
 from minikafka_client.consumer.subscription_state import topic_partition
 from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
@@ -142,7 +143,7 @@ class Consumer(Generic[K, V]):
             await self._runtime.start()
 
     def stop(self) -> None:
-        """End every `async for` once its current record is finished. Fits a signal handler."""
+        """End every `async for` once its current record is finished. Any thread may call it."""
         if self._runtime is not None:
             self._runtime.reader.stop()
 
@@ -248,7 +249,9 @@ class Consumer(Generic[K, V]):
         if offsets is not None:
             pending = committer.explicit(offsets)
         else:
-            pending = committer.finished(None if self._open.in_hook else asyncio.current_task())
+            # There is no loop in a thread that passes the result to `run_coroutine_threadsafe`.
+            in_task = asyncio._get_running_loop() is not None and not self._open.in_hook
+            pending = committer.finished(asyncio.current_task() if in_task else None)
         return committer.commit(pending, self._deadline(timeout_ms))
 
     async def committed(
@@ -311,6 +314,15 @@ class Consumer(Generic[K, V]):
         states = self._open.subscriptions.select([] if place is None else [place])
         lags = [lag for state in states if (lag := state.lag) is not None]
         return sum(lags) if lags else None
+
+    def stalls(self) -> dict[TopicPartition, Stall]:
+        """The partitions that bring no records although they are not paused and may have some.
+
+        They are looked at once a second. Any thread may ask.
+        """
+        if self._runtime is None or self._runtime.cluster.closed:
+            return {}
+        return dict(self._runtime.stall_watch.stalls)
 
     def metrics(self) -> dict[str, float]:
         """The current counters, gauges and latencies (ms), by name."""

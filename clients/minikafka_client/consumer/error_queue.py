@@ -38,6 +38,10 @@ class ErrorQueue:
         logger.error(
             "%s failed, the consumer has stopped: %s", what, error, exc_info=_unless_expected(error)
         )
+        self.fail_quietly(error)
+
+    def fail_quietly(self, error: BaseException) -> None:
+        """The same without a log line: it matters only if the application reads on."""
         if self.fatal is None:
             self.fatal, self._fatal_traceback = error, error.__traceback__
             self._wake_readers()

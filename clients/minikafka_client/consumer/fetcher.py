@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from functools import partial
+from math import inf
 from typing import Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, error_code
@@ -99,7 +100,7 @@ class Fetcher:
                     node_id = nearest if nearest in self._cluster.nodes else leader
                     by_node.setdefault(node_id, []).append(state)
                     continue
-                self._back_off(state)
+                self._back_off(state, "it has no leader")
             wake_at = min(wake_at, state.retry_at)
         return by_node, wake_at
 
@@ -124,6 +125,8 @@ class Fetcher:
             asked = [_Asked(state, state.version, state.fetch_offset) for state in wanted]
             request = self._request(node_id, wanted, wait_ms)
             self._in_flight.add(node_id)
+            for state in wanted:
+                state.answer_due = now + wait_ms / 1000
             scope.spawn(self._fetch(node_id, request, asked), f"fetch from broker {node_id}")
         return now + _LOOK_EVERY_S
 
@@ -174,7 +177,7 @@ class Fetcher:
             if not error.retriable:
                 self._errors.report(f"fetch from broker {node_id}", error)
             for each in asked:
-                self._back_off(each.state)
+                self._back_off(each.state, str(error))
             return
         finally:
             self._in_flight.remove(node_id)
@@ -194,8 +197,8 @@ class Fetcher:
             if not self._nearest.forget(state.place):  # a follower may just be behind
                 self._leave_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
-            self._back_off(state)
             code = error_code(data.error_code)
+            self._back_off(state, code.name)
             if not code.retriable or code == ErrorCode.CORRUPT_MESSAGE:
                 state.error = BrokerError(code, _where(state))
         elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
@@ -204,14 +207,14 @@ class Fetcher:
         elif data.preferred_read_replica in self._cluster.nodes:
             self._nearest.advise(state.place, data.preferred_read_replica)
         elif data.preferred_read_replica != NOBODY:
-            self._back_off(state)
+            self._back_off(state, "its preferred replica is unknown")
         else:
             self._buffer(state, data)
         if state.error is not None:
             self._subscriptions.enqueue(state)
 
     def _buffer(self, state: PartitionState, data: PartitionData) -> None:
-        state.retry_delay_s = 0.0
+        state.retry_delay_s, state.fetch_failure, state.answer_due = 0.0, None, inf
         bytes_before = state.buffered_bytes
         self._records.value += buffer_records(
             state,
@@ -229,7 +232,8 @@ class Fetcher:
         """The log lacks the fetch offset: go on at `offset`, or if UNKNOWN by the reset policy."""
         reset_to = self._settings.reset_to
         if state.records or state.batches:
-            self._back_off(state)  # what was fetched in time is still delivered
+            # What was fetched in time is still delivered.
+            self._back_off(state, f"the offset {reason}")
         elif reset_to is None:
             advice = f"the offset {reason}; seek() to another, or set on_out_of_range"
             state.error = OffsetOutOfRange(ErrorCode.OFFSET_OUT_OF_RANGE, _where(state), advice)
@@ -240,12 +244,12 @@ class Fetcher:
             state.reset_to = reset_to
             self._subscriptions.seek(state, offset)
 
-    def _back_off(self, state: PartitionState) -> None:
+    def _back_off(self, state: PartitionState, failure: str) -> None:
         """Try the partition again later, with new metadata."""
         config = self._cluster.config
         delay_s = max(2 * state.retry_delay_s, config.retry_backoff_ms / 1000)
         state.retry_delay_s = min(delay_s, config.retry_backoff_max_ms / 1000)
-        state.retry_at = self._now() + state.retry_delay_s
+        state.retry_at, state.fetch_failure = self._now() + state.retry_delay_s, failure
         self._nearest.forget(state.place)
         self._cluster.refresh_soon()
 

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
-from typing import Final, TypeVar
+from typing import Final
 
 from minikafka.runtime.tasks import Scope
+from minikafka_client.callbacks import call_hook
 from minikafka_client.errors import ClientError, Timeout
 from minikafka_client.fetched import TopicPartition
-
-T = TypeVar("T")
 
 RebalanceHook = Callable[[list[TopicPartition]], Awaitable[object] | None]
 """`on_assigned`, `on_revoked` or `on_lost`: a function of the partitions, async or not."""
@@ -66,10 +64,3 @@ class HookRunner:
     async def _call(self, hook: RebalanceHook, places: list[TopicPartition]) -> None:
         _CALL.set(self._running)
         await call_hook(hook, places)
-
-
-async def call_hook(hook: Callable[[T], object], argument: T) -> None:
-    """Call a function of the application, and await its result if that is awaitable."""
-    result = hook(argument)
-    if inspect.isawaitable(result):
-        await result

@@ -150,7 +150,7 @@ class Leases:
 
     def oldest_age_s(self, now: float) -> float:
         """For how long the oldest lease has been held; 0 if there is none."""
-        return max((now - lease.since for lease in self._by_task.values()), default=0.0)
+        return max((now - lease.since for lease in [*self._by_task.values()]), default=0.0)
 
     def log_overdue(self, now: float, limit_s: float) -> None:
         """Warn once of each lease that is held for longer than the limit."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 from bisect import insort
 from collections import deque
 from dataclasses import dataclass, field
+from math import inf
 from typing import Final
 from uuid import UUID
 
@@ -41,10 +42,15 @@ class PartitionState:
     """The leader epoch of the batch before `fetch_offset`."""
     end_offset: int = UNKNOWN
     """The high watermark, under read_committed the last stable offset."""
+    high_watermark: int = UNKNOWN
     served_by_fetch: int = 0
     """The number of the last fetch that brought records."""
     retry_at: float = 0.0
     retry_delay_s: float = 0.0
+    fetch_failure: str | None = None
+    """Why the last fetch failed, if it did."""
+    answer_due: float = inf
+    """The loop time by which the fetch in flight should be answered."""
 
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Final
 
-from minikafka.runtime.tasks import Scope, yield_to_loop
+from minikafka.runtime.tasks import call_in_loop, yield_to_loop
+from minikafka_client.callbacks import call_hook
+from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.consumer.hooks import call_hook
 from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
@@ -61,9 +62,9 @@ class Reader:
         errors: ErrorQueue,
         settings: ConsumerSettings,
         retry_backoff_s: float,
-        scope: Scope,
+        spawn: Callable[[Coroutine[Any, Any, None], str], None],
     ) -> None:
-        self._scope = scope
+        self._spawn = spawn
         self._subscriptions = subscriptions
         self._leases = subscriptions.leases
         self._errors = errors
@@ -71,16 +72,17 @@ class Reader:
         self._on_unreadable = settings.on_deserialization_error
         self._refill_below_bytes = settings.fetch.refill_below_bytes
         self._retry_backoff_s = retry_backoff_s
-        self._now = asyncio.get_running_loop().time
+        self._loop = asyncio.get_running_loop()
+        self._now = self._loop.time
         self._slice = _TimeSlice()
         self._is_stopped = False
         self._is_closed = False
         self._has_raised_fatal = False
 
     def stop(self) -> None:
-        """End every loop at its next step."""
+        """End every loop at its next step. Any thread may call this."""
         self._is_stopped = True
-        self._subscriptions.changed()
+        call_in_loop(self._loop, self._subscriptions.changed)
 
     def close(self) -> None:
         """As `stop`, and new reads raise Closed."""
@@ -155,6 +157,7 @@ class Reader:
 
         Nothing is taken here, so a read that is cancelled loses nothing.
         """
+        check_loop(self._loop)
         self._leases.finish_previous()
         if self._slice.steps_left <= 0 or self._is_stopped:
             await self._slice.renew()
@@ -182,7 +185,7 @@ class Reader:
                 deserializer = self._deserializer
                 if deserializer is not None and deserializer.needs_preparation:
                     state.is_preparing = True
-                    self._scope.spawn(self._prepare(deserializer, state), "deserializer")
+                    self._spawn(self._prepare(deserializer, state), "deserializer")
                 self._refill(state)
             elif (error := state.error) is not None:
                 state.error = None

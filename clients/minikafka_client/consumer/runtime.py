@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Coroutine, Mapping
 from contextvars import copy_context
-from typing import Final
+from typing import Any, Final
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
@@ -23,6 +23,7 @@ from minikafka_client.consumer.handover import DRAIN_SHARE, PartitionHandover
 from minikafka_client.consumer.positions import PositionResolver
 from minikafka_client.consumer.reader import Reader
 from minikafka_client.consumer.settings import ConsumerSettings
+from minikafka_client.consumer.stalls import StallWatch
 from minikafka_client.consumer.subscription_state import SubscriptionState
 from minikafka_client.consumer.topics import TopicTracker
 from minikafka_client.errors import ClientError, Closed, ConfigError, Timeout
@@ -49,8 +50,9 @@ class ConsumerRuntime:
         self.errors = errors = ErrorQueue(subscriptions.changed)
         self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
         self.reader = Reader(
-            subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._scope
+            subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._spawn
         )
+        self.stall_watch = StallWatch(cluster)
         self._settings = settings
         self._topics = TopicTracker(cluster, subscriptions, settings)
         self._committer: OffsetCommitter | None = None
@@ -109,13 +111,13 @@ class ConsumerRuntime:
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope
         subscriptions, errors, committer = self.subscriptions, self.errors, self._committer
-        scope.spawn(Fetcher(cluster, subscriptions, settings.fetch, errors).run(scope), "fetcher")
-        scope.spawn(self.positions.run(errors), "offset lookup")
-        scope.spawn(self._follow_metadata(), "topic tracking")
-        scope.spawn(self._review(), "review")
+        self._spawn(Fetcher(cluster, subscriptions, settings.fetch, errors).run(scope), "fetcher")
+        self._spawn(self.positions.run(errors), "offset lookup")
+        self._spawn(self._follow_metadata(), "topic tracking")
+        self._spawn(self._review(), "review")
         if committer is None:
             return
-        scope.spawn(committer.run(), "auto commit")
+        self._spawn(committer.run(), "auto commit")
         if settings.is_member:
             handover = PartitionHandover(
                 cluster, subscriptions, self._topics, committer, settings, errors
@@ -125,12 +127,24 @@ class ConsumerRuntime:
             )
             self._member.subscribe(self._topics.subscribed())
 
+    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
+        """Start a task without which reads would wait for ever, and that only `close` cancels."""
+
+        def ended(task: asyncio.Task[None]) -> None:
+            # Not logged: `asyncio.run` cancels all tasks at its end.
+            if task.cancelled() and self._closing is None:
+                text = f"the consumer has stopped: the application has cancelled its task {name!r}"
+                self.errors.fail_quietly(ClientError(text))
+
+        self._scope.spawn(work, name).add_done_callback(ended)
+
     def _register_gauges(self) -> None:
         gauge, leases = self.cluster.metrics.gauge, self.subscriptions.leases
         states, now = self.subscriptions.assigned.values(), asyncio.get_running_loop().time
+        # Copied before they are walked, because another thread may ask.
         gauge("assigned-partitions", lambda: len(states))
-        gauge("records-lag-max", lambda: max((each.lag or 0 for each in states), default=0))
-        gauge("fetch-buffer-bytes", lambda: sum(each.buffered_bytes for each in states))
+        gauge("records-lag-max", lambda: max((each.lag or 0 for each in [*states]), default=0))
+        gauge("fetch-buffer-bytes", lambda: sum(each.buffered_bytes for each in [*states]))
         gauge("unfinished-age-max", lambda: 1000 * leases.oldest_age_s(now()))
 
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
@@ -166,6 +180,7 @@ class ConsumerRuntime:
                 self.errors.report("reading a topic", refusal)
             await asyncio.sleep(_REVIEW_EVERY_S)
             self._topics.log_missing_partitions()
+            self.stall_watch.sample(self.subscriptions.assigned.values())
             if self._committer is not None:
                 self.subscriptions.leases.log_overdue(cluster.deadline(0), overdue_s)
             if turn % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple, TypeVar
 
+from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.consumer.hooks import RebalanceHook
 from minikafka_client.errors import ConfigError, DeserializationError
@@ -77,6 +78,7 @@ class ConsumerSettings(NamedTuple):
             hook = getattr(self, name)
             if hook is not None and not callable(hook):
                 raise ConfigError(f"{name} is {hook!r}: a function of one argument is needed")
+            check_hook(hook)
 
 
 def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:

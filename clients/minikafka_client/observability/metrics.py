@@ -63,10 +63,10 @@ class Metrics:
         self._gauges[name] = read
 
     def snapshot(self) -> dict[str, float]:
-        """All current values, sorted by name; latencies in ms."""
-        values = {name: read() for name, read in self._gauges.items()}
-        values.update((name, counter.value) for name, counter in self._counters.items())
-        for name, latency in self._latencies.items():
+        """All current values, sorted by name; latencies in ms. Any thread may ask."""
+        values = {name: read() for name, read in self._gauges.copy().items()}
+        values.update((name, counter.value) for name, counter in self._counters.copy().items())
+        for name, latency in self._latencies.copy().items():
             for statistic, value in latency.statistics_ms().items():
                 values[f"{name}-{statistic}"] = value
         return dict(sorted(values.items()))

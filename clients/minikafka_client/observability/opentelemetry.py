@@ -1,14 +1,25 @@
-"""A tracer that works through the OpenTelemetry API, with its conventions for messaging spans."""
+"""A tracer that works through the OpenTelemetry API, with its semantic conventions for Kafka."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any
+import asyncio
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
+from traceback import TracebackException
+from typing import Any, Final, Self
+from uuid import UUID
 
+from minikafka_client.errors import BrokerError
 from minikafka_client.extras import requires_extra
+from minikafka_client.observability.tracing import Header, SendSpan, text_headers
 from minikafka_client.serialization.interfaces import RecordLike
 
 with requires_extra("opentelemetry"):
     from opentelemetry import context, propagate, trace
+    from opentelemetry.propagators.textmap import Getter
+
+_Attributes = dict[str, str | int | bool]
+
+_IN_SEND: Final = context.create_key("minikafka-send")
 
 
 class OpenTelemetryTracer:
@@ -16,37 +27,166 @@ class OpenTelemetryTracer:
 
     def __init__(self, provider: trace.TracerProvider | None = None) -> None:
         self._tracer = trace.get_tracer("minikafka_client", tracer_provider=provider)
+        self._client: _Attributes = {}
+
+    def for_client(
+        self,
+        *,
+        client_id: str | None = None,
+        group: str | None = None,
+        server: tuple[str, int] | None = None,
+    ) -> Self:
+        """A copy whose spans name these. Producers and services make their own."""
+        host, port = server or (None, None)
+        named = {
+            "messaging.client.id": client_id,
+            "messaging.consumer.group.name": group,
+            "server.address": host,
+            "server.port": port,
+        }
+        tracer = copy(self)
+        tracer._client = {name: value for name, value in named.items() if value}
+        return tracer
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
-        """Record a `create` span, which does not cover the delivery, and return its context."""
+        """The headers of the span of `start_send`, or for any other caller of a `create` span."""
         headers: dict[str, str] = {}
+        if context.get_value(_IN_SEND):
+            propagate.inject(headers)
+            return headers
         with self._tracer.start_as_current_span(
-            f"create {topic}", kind=trace.SpanKind.PRODUCER, attributes=_attributes("create", topic)
+            f"create {topic}",
+            kind=trace.SpanKind.PRODUCER,
+            attributes=self._attributes("create", topic),
         ):
             propagate.inject(headers)
         return headers
 
-    @contextmanager
-    def process(self, record: RecordLike[Any], /) -> Iterator[trace.Span]:
-        """A `process` span that is a child of the producer's and records an exception."""
-        headers = {name: value.decode(errors="replace") for name, value in record.headers if value}
-        attributes = _attributes("process", record.topic)
-        attributes["messaging.destination.partition.id"] = str(record.partition)
-        attributes["messaging.kafka.offset"] = record.offset
-        token = context.attach(propagate.extract(headers))  # with its baggage
+    def start_send(
+        self,
+        topic: str,
+        headers: Iterable[Header],
+        *,
+        key: object = None,
+        is_tombstone: bool = False,
+        batch_count: int | None = None,
+    ) -> SendSpan:
+        """A `send` span, the creation context of its records. It links to one that it replaces."""
+        attributes = self._attributes("send", topic) | _of_record(key, is_tombstone)
+        if batch_count is not None:
+            attributes["messaging.batch.message_count"] = batch_count
+        links = _links(_extract(headers, context.Context()))
+        span = self._tracer.start_span(
+            f"send {topic}", kind=trace.SpanKind.PRODUCER, attributes=attributes, links=links
+        )
+        token = context.attach(context.set_value(_IN_SEND, True, trace.set_span_in_context(span)))
         try:
-            with self._tracer.start_as_current_span(
-                f"process {record.topic}", kind=trace.SpanKind.CONSUMER, attributes=attributes
-            ) as span:
-                yield span
+            return _SendSpan(span, self.inject(topic))  # which a subclass may extend
         finally:
             context.detach(token)
 
+    @contextlib.contextmanager
+    def process(self, record: RecordLike[Any], /) -> Iterator[trace.Span]:
+        """A `process` span: a child of the record's creation context, or else of the current span.
 
-def _attributes(operation: str, topic: str) -> dict[str, str | int]:
-    return {
-        "messaging.system": "kafka",
-        "messaging.operation.name": operation,
-        "messaging.operation.type": operation,
-        "messaging.destination.name": topic,
-    }
+        It links to the creation context, and to the current span if that is not its parent.
+        """
+        attributes = self._attributes("process", record.topic)
+        attributes |= _of_record(record.key, record.value is None)
+        attributes |= _of_position(record.partition, record.offset)
+        ambient = context.get_current()
+        extracted = _extract(record.headers, ambient)  # with its baggage
+        has_own = trace.get_current_span(extracted) is not trace.get_current_span(ambient)
+        token = context.attach(extracted)
+        try:
+            with self._tracer.start_as_current_span(
+                f"process {record.topic}",
+                kind=trace.SpanKind.CONSUMER,
+                attributes=attributes,
+                links=_links(extracted, ambient) if has_own else [],
+                record_exception=False,
+                set_status_on_exception=False,
+            ) as span:
+                try:
+                    yield span
+                except (Exception, asyncio.CancelledError) as error:
+                    _record_failure(span, error)
+                    raise
+        finally:
+            context.detach(token)
+
+    def _attributes(self, operation: str, topic: str) -> _Attributes:
+        return {
+            "messaging.system": "kafka",
+            "messaging.operation.name": operation,
+            "messaging.operation.type": operation,
+            "messaging.destination.name": topic,
+            **self._client,
+        }
+
+
+class _SendSpan:
+    def __init__(self, span: trace.Span, headers: Mapping[str, str]) -> None:
+        self._span = span
+        self.headers = headers
+
+    def end(self, error: BaseException | None, partition: int = -1, offset: int = -1) -> None:
+        self._span.set_attributes(_of_position(partition, offset))
+        if error is not None:
+            _record_failure(self._span, error)
+        self._span.end()
+
+
+class _AnyCase(Getter[dict[str, str]]):
+    """Reads the result of `text_headers` for propagators that spell their names otherwise."""
+
+    def get(self, carrier: dict[str, str], key: str) -> list[str] | None:
+        value = carrier.get(key.lower())
+        return None if value is None else [value]
+
+    def keys(self, carrier: dict[str, str]) -> list[str]:
+        return list(carrier)
+
+
+def _extract(headers: Iterable[Header], into: context.Context) -> context.Context:
+    return propagate.extract(text_headers(headers), into, _AnyCase())
+
+
+def _links(*contexts: context.Context) -> list[trace.Link]:
+    spans = (trace.get_current_span(each).get_span_context() for each in contexts)
+    return [trace.Link(each) for each in spans if each.is_valid]
+
+
+def _of_record(key: object, is_tombstone: bool) -> _Attributes:
+    attributes: _Attributes = {"messaging.kafka.message.tombstone": True} if is_tombstone else {}
+    if (text := _key_text(key)) is not None:
+        attributes["messaging.kafka.message.key"] = text
+    return attributes
+
+
+def _key_text(key: object) -> str | None:
+    """None for a key that has no canonical text, such as binary data or an Avro record."""
+    if isinstance(key, bytes | bytearray | memoryview):
+        key = bytes(key).decode(errors="surrogateescape")
+    text = str(key) if isinstance(key, str | int | UUID) else None
+    return text if text is not None and text.isprintable() else None
+
+
+def _of_position(partition: int, offset: int) -> _Attributes:
+    attributes: _Attributes = {}
+    if partition >= 0:
+        attributes["messaging.destination.partition.id"] = str(partition)
+    if offset >= 0:
+        attributes["messaging.kafka.offset"] = offset
+    return attributes
+
+
+def _record_failure(span: trace.Span, error: BaseException) -> None:
+    kind = type(error)
+    name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
+    span.set_attribute("error.type", error.code.name if isinstance(error, BrokerError) else name)
+    # As `record_exception`, which fails for an exception whose __str__ does.
+    details = TracebackException.from_exception(error)
+    span.set_status(trace.StatusCode.ERROR, str(details) or name)
+    event = {"type": name, "message": str(details), "stacktrace": "".join(details.format())}
+    span.add_event("exception", {f"exception.{key}": text for key, text in event.items()})

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, Self, TypeAlias, runtime_checkable
 
 from minikafka.runtime.entropy import random_source
 from minikafka_client.serialization.interfaces import RecordLike
 
-_Header = tuple[str, bytes | None]
+Header: TypeAlias = tuple[str, bytes | None]
+
 _TRACEPARENT: Final = (
-    rb"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?"
+    r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?"
 )
 _SAMPLED: Final = 0x01
+_RANDOM_TRACE_ID: Final = 0x02
+_STATE_MEMBER: Final = r"[a-z0-9][a-z0-9_*/@-]{0,255}=[\x20-\x2b\x2d-\x3c\x3e-\x7e]{1,256}"
+_STATE_MAX_MEMBERS: Final = 32
+_LIST_HEADERS: Final = ("tracestate", "baggage")
+_WHITESPACE: Final = " \t"
 
 
 @runtime_checkable
@@ -29,13 +36,70 @@ class Tracer(Protocol):
         """A context manager around the handling of a record, which continues its trace."""
 
 
-def traced_headers(tracer: Tracer, topic: str, headers: Sequence[_Header]) -> Sequence[_Header]:
-    """`headers` with the tracer's, which replace those of a forwarded record."""
-    injected = tracer.inject(topic)
+class SendSpan(Protocol):
+    """The span of one call of `send` or `send_many`."""
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        """What its records carry."""
+
+    def end(self, error: BaseException | None, partition: int = -1, offset: int = -1) -> None:
+        """Called once, with the outcome. -1 stands for unknown."""
+
+
+@runtime_checkable
+class SpanTracer(Tracer, Protocol):
+    """A tracer that records spans. A producer calls `start_send` in place of `inject`."""
+
+    def for_client(
+        self,
+        *,
+        client_id: str | None = None,
+        group: str | None = None,
+        server: tuple[str, int] | None = None,
+    ) -> Self:
+        """The tracer for one client; `server` is its first bootstrap server."""
+
+    def start_send(
+        self,
+        topic: str,
+        headers: Iterable[Header],
+        *,
+        key: object = None,
+        is_tombstone: bool = False,
+        batch_count: int | None = None,
+    ) -> SendSpan:
+        """Called in the sender's context; `batch_count` is the number of records of `send_many`."""
+
+
+def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -> Sequence[Header]:
+    """`headers` with a tracer's, which replace those of a forwarded record."""
     if not injected:
         return headers
-    kept = [header for header in headers if header[0] not in injected]
+    replaced = {name.lower() for name in injected}
+    if "traceparent" in replaced:
+        replaced.add("tracestate")  # it describes the traceparent that it came with
+    kept = [header for header in headers if header[0].lower() not in replaced]
     return [*kept, *((name, value.encode()) for name, value in injected.items())]
+
+
+def text_headers(headers: Iterable[Header]) -> dict[str, str]:
+    """Values by lowercase name. Of a repeated header the last counts, but lists are joined."""
+    values: dict[str, list[str]] = {}
+    for name, value in headers:
+        if value:
+            values.setdefault(name.lower(), []).append(value.decode(errors="replace"))
+    return {
+        name: (",".join(texts) if name in _LIST_HEADERS else texts[-1]).strip(_WHITESPACE)
+        for name, texts in values.items()
+    }
+
+
+def _valid_state(text: str) -> str:
+    """A valid tracestate as it is; of another, the first members that are valid."""
+    members = [member for each in text.split(",") if (member := each.strip(_WHITESPACE))]
+    valid = [each for each in members if re.fullmatch(_STATE_MEMBER, each)][:_STATE_MAX_MEMBERS]
+    return text if valid and valid == members else ",".join(valid)
 
 
 class TraceContext(NamedTuple):
@@ -45,23 +109,26 @@ class TraceContext(NamedTuple):
     span_id: str
     sampled: bool = True
     state: str = ""
+    random_trace_id: bool = False
+    """The flag of Trace Context Level 2, which has to be passed on."""
 
     @classmethod
-    def from_headers(cls, headers: Iterable[_Header]) -> TraceContext | None:
+    def from_headers(cls, headers: Iterable[Header]) -> TraceContext | None:
         """The context in a record's headers; None if it is absent or invalid."""
-        by_name = dict(headers)
-        match = re.fullmatch(_TRACEPARENT, by_name.get("traceparent") or b"")
+        by_name = text_headers(headers)
+        match = re.fullmatch(_TRACEPARENT, by_name.get("traceparent", ""))
         if match is None:
             return None
-        version, trace_id, span_id, flags, extension = match.groups()
-        if extension and version == b"00":
+        version, trace_id, span_id, digits, extension = match.groups()
+        if extension and version == "00":
             return None
-        state = (by_name.get("tracestate") or b"").decode("ascii", "ignore")
-        return cls(trace_id.decode(), span_id.decode(), bool(int(flags, 16) & _SAMPLED), state)
+        flags, state = int(digits, 16), _valid_state(by_name.get("tracestate", ""))
+        return cls(trace_id, span_id, bool(flags & _SAMPLED), state, bool(flags & _RANDOM_TRACE_ID))
 
     def to_headers(self) -> dict[str, str]:
         """`traceparent`, and `tracestate` if there is one."""
-        headers = {"traceparent": f"00-{self.trace_id}-{self.span_id}-{self.sampled:02x}"}
+        flags = self.sampled * _SAMPLED | self.random_trace_id * _RANDOM_TRACE_ID
+        headers = {"traceparent": f"00-{self.trace_id}-{self.span_id}-{flags:02x}"}
         if self.state:
             headers["tracestate"] = self.state
         return headers
@@ -74,7 +141,7 @@ class W3CTracer:
     """Passes the trace context from consumed to produced records, without recording spans."""
 
     def __init__(self) -> None:
-        self._random = random_source()
+        self._random, self._pid = random_source(), os.getpid()
 
     @property
     def current(self) -> TraceContext | None:
@@ -85,6 +152,8 @@ class W3CTracer:
     def trace(self, context: TraceContext | None = None) -> Iterator[TraceContext]:
         """Make `context` the current one; None starts a new trace."""
         if context is None:
+            if self._pid != os.getpid():  # a forked process would repeat its parent's ids
+                self._random, self._pid = random_source(), os.getpid()
             bits = self._random.getrandbits
             context = TraceContext(f"{bits(128) or 1:032x}", f"{bits(64) or 1:016x}")
         token = _CURRENT.set(context)

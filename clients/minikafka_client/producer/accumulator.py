@@ -13,6 +13,7 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import key_and_value
 from minikafka.runtime.clock import WallClock
 from minikafka_client.cluster import Cluster, TopicInfo
+from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import ConfigError
 from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
@@ -82,6 +83,7 @@ class RecordAccumulator:
     def join_turn(self) -> int:
         """Have the sender run at the end of this turn; returns the turn's timestamp."""
         if self.turn_ms is None:
+            check_loop(self._loop)
             self.turn_ms = self._clock.now_ms()
             self._bytes_before_turn = self._incomplete.size_bytes
             self._loop.call_soon(self._end_turn)

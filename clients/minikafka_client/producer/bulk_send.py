@@ -10,7 +10,7 @@ from itertools import groupby, repeat
 from operator import attrgetter
 from typing import Any, Final
 
-from minikafka.records.builder import encode_payload
+from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.errors import ConfigError, DeliveryTimeout
 from minikafka_client.producer.accumulator import TopicQueues
@@ -21,6 +21,7 @@ from minikafka_client.producer.record import (
     HeadersLike,
     SentBatch,
     check_bytes,
+    check_headers,
     check_partition,
 )
 
@@ -60,7 +61,7 @@ class BulkSend:
         self._pipeline = pipeline
         self._topic = topic
         self._partition = None if partition is None else check_partition(partition)
-        self._headers = pipeline.headers_for(topic, headers)
+        self._headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
         self._spans: deque[_Span] = deque()
         self._sent: list[SentBatch] = []
         self._last_spans: dict[int, _Span] = {}

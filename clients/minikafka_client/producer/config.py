@@ -8,6 +8,7 @@ from typing import Final
 
 from minikafka.records.compression import CODEC_NAMES, Codec, compress
 from minikafka.records.errors import MissingExtraError
+from minikafka_client.callbacks import check_hook
 from minikafka_client.config import at_least
 from minikafka_client.errors import ConfigError
 from minikafka_client.producer.incomplete_batches import FailureHook
@@ -55,6 +56,7 @@ class ProducerConfig:
         for name, hook in (("partitioner", self.partitioner), ("on_failure", self.on_failure)):
             if hook is not None and not callable(hook):
                 raise ConfigError(f"{name} is {hook!r}, a function is needed")
+            check_hook(hook)
         self._check_guarantees()
         self._check_compression()
 

@@ -69,9 +69,9 @@ class ProduceResult:
     def expedite(self) -> None:
         """Called when a caller begins to wait for one of the records."""
 
-    def wait(self) -> asyncio.Future[None]:
+    def wait(self, loop: asyncio.AbstractEventLoop | None = None) -> asyncio.Future[None]:
         """A future for one caller; cancelling it does not affect the others."""
-        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        waiter: asyncio.Future[None] = (loop or asyncio.get_running_loop()).create_future()
         self._waiters.append(waiter)
         return waiter
 

@@ -7,13 +7,13 @@ buffer space can leak.
 from __future__ import annotations
 
 import asyncio
-import inspect
 import logging
 from collections.abc import Callable, Sequence
 from contextvars import copy_context
 from typing import Final, TypeAlias
 
 from minikafka.runtime.tasks import Scope, yield_to_loop
+from minikafka_client.callbacks import complete_call
 from minikafka_client.cluster import Cluster
 from minikafka_client.errors import BufferFull, ClientError, DeliveryTimeout, TransactionAborted
 from minikafka_client.producer.delivery import Delivery, ProduceResult, all_completed
@@ -65,9 +65,7 @@ class FailureReporter:
 
 
 async def _call_hook(hook: FailureHook, result: ProduceResult, failure: ClientError) -> None:
-    returned = hook(result.topic, result.partition, result.record_count, failure)
-    if inspect.isawaitable(returned):
-        await returned
+    await complete_call(hook(result.topic, result.partition, result.record_count, failure))
 
 
 def _log_hook_failure(name: str, failure: BaseException) -> None:

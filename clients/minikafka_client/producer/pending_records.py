@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from contextvars import Context
+from functools import partial
 from typing import Final, NamedTuple
 
 from minikafka.records.builder import encode_payload
@@ -35,6 +37,8 @@ class PendingRecord(NamedTuple):
     timestamp_ms: int
     key: bytes | None
     payload: bytes
+    context: Context
+    """The sender's, in which its serializers and its partitioner are called."""
     deferred: DeferredRecord | None = None
 
 
@@ -97,7 +101,8 @@ class PendingRecords:
         if backlog is None:
             check_topic(topic)
             backlog = self.backlogs[topic] = deque()
-            self._cluster.scope.spawn(self._work_off(topic, backlog), f"prepare {topic}")
+            task = self._cluster.scope.spawn(self._work_off(topic, backlog), f"prepare {topic}")
+            task.add_done_callback(partial(self._fail_rest, topic, backlog))
         if not backlog or backlog[-1].done or now - backlog[-1].created > _GROUP_INTERVAL_S:
             backlog.append(_PendingGroup(topic, now, self._cluster.deadline()))
             self._incomplete.add(backlog[-1])
@@ -129,6 +134,14 @@ class PendingRecords:
                 self._incomplete.complete(group, error)
             backlog.popleft()
         del self.backlogs[name]
+
+    def _fail_rest(self, name: str, backlog: deque[_PendingGroup], _: object) -> None:
+        """If its task was cancelled, the backlog must not hold up the topic's later records."""
+        if self.backlogs.get(name) is backlog:
+            del self.backlogs[name]
+            for group in backlog:
+                error = ClientError(f"{name}: the task that prepares the topic was interrupted")
+                self._incomplete.complete(group, error)
 
     async def _prepare(self, group: _PendingGroup) -> TopicQueues:
         """Fetch what the group lacks. Its highest partition may turn out not to exist."""
@@ -163,7 +176,7 @@ class PendingRecords:
 
     def _forward(self, group: _PendingGroup, topic: TopicQueues) -> None:
         deliveries = [
-            self._append(topic, record, group.deadline)
+            record.context.run(self._append, topic, record, group.deadline)
             for record in group.records
             if not group.done  # a rejected record fails the rest of its transaction
         ]
@@ -173,7 +186,7 @@ class PendingRecords:
                 queue.close_last()  # later records must not inherit this group's deadline
 
     def _append(self, topic: TopicQueues, record: PendingRecord, deadline: float) -> Delivery:
-        partition, timestamp_ms, key, payload, deferred = record
+        partition, timestamp_ms, key, payload, _, deferred = record
         if deferred is not None:
             try:
                 key, value = deferred.serialize()

@@ -6,15 +6,16 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Mapping
+from contextvars import copy_context
 from typing import TYPE_CHECKING, Any
 
 from minikafka.records.builder import NO_HEADERS, encode_headers, encode_payload
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.cluster import Cluster, TopicInfo
+from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.errors import BufferFull, ClientError, Closed, ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.group_coordinator import OffsetAndEpoch
-from minikafka_client.observability.tracing import traced_headers
 from minikafka_client.producer.accumulator import RecordAccumulator
 from minikafka_client.producer.config import ProducerConfig
 from minikafka_client.producer.delivery import Delivery
@@ -52,7 +53,7 @@ class Pipeline:
         self.serializer = serializer
         self.is_open = False
         self._closed: asyncio.Event | None = None
-        self._tracer = cluster.config.tracer
+        self.loop = asyncio.get_running_loop()
         self._reporter = FailureReporter(config.on_failure)
         self.incomplete = incomplete = IncompleteBatches(
             cluster, config.buffer_bytes, self._reporter
@@ -137,12 +138,6 @@ class Pipeline:
         if self._transactions is not None:
             self._transactions.check_open()
 
-    def headers_for(self, topic: str, headers: HeadersLike) -> bytes:
-        """The checked and encoded headers, with the caller's trace context."""
-        if self._tracer is not None:
-            headers = traced_headers(self._tracer, topic, list(check_headers(headers or ())))
-        return encode_headers(check_headers(headers)) if headers else NO_HEADERS
-
     def accept(
         self,
         name: str,
@@ -158,7 +153,7 @@ class Pipeline:
         """
         if not self.is_open or self._transactions is not None:
             self.check_accepting()
-        encoded_headers = self.headers_for(name, headers)
+        encoded_headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
         if partition is not None and (type(partition) is not int or partition < 0):
             partition = check_partition(partition)
         now_ms = self.accumulator.turn_ms or self.accumulator.join_turn()
@@ -170,7 +165,9 @@ class Pipeline:
             key, value = self.serializer.serialize(name, key, value)
         else:
             deferred = self.serializer.defer(name, key, value)
-            held = PendingRecord(partition, timestamp_ms, None, encoded_headers, deferred)
+            held = PendingRecord(
+                partition, timestamp_ms, None, encoded_headers, copy_context(), deferred
+            )
             return self.pending.add(name, held)
         payload = encode_payload(key, value, encoded_headers)
         topic = self.accumulator.topics.get(name)
@@ -179,7 +176,8 @@ class Pipeline:
             or (partition or 0) >= topic.partition_count
             or name in self.pending.backlogs
         ):
-            return self.pending.add(name, PendingRecord(partition, timestamp_ms, key, payload))
+            held = PendingRecord(partition, timestamp_ms, key, payload, copy_context())
+            return self.pending.add(name, held)
         return self.accumulator.append(topic, partition, timestamp_ms, key, payload)
 
     # --- waiting
@@ -199,6 +197,7 @@ class Pipeline:
 
     async def flush(self, deadline: float) -> None:
         """Wait until every record accepted so far is complete. Raises Timeout."""
+        check_loop(self.loop)
         try:
             async with asyncio.timeout_at(deadline):
                 await self.sender.without_linger(self.incomplete.wait_for_all)

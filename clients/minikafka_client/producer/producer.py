@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, Unpack
 
 from minikafka_client.cluster import Cluster
@@ -26,6 +27,7 @@ from minikafka_client.producer.incomplete_batches import FailureHook
 from minikafka_client.producer.partitioner import Partitioner
 from minikafka_client.producer.pipeline import Pipeline
 from minikafka_client.producer.record import HeadersLike, SentBatch
+from minikafka_client.producer.spans import TracedSends
 from minikafka_client.producer.transaction import Transaction
 from minikafka_client.serialization.records import K, RecordSerializer, SerializerLike, V
 
@@ -83,6 +85,8 @@ class Producer(Generic[K, V]):
         defaults = {"client_id": "minikafka-producer", "api_timeout_ms": delivery_timeout_ms}
         self._config = ClientConfig.of(bootstrap, {**defaults, **options})
         self._serializer = RecordSerializer.of(key_serializer, value_serializer)
+        tracer = self._config.tracer
+        self._traced = None if tracer is None else TracedSends(tracer, self._config)
         self._metrics = Metrics()
         self._starting = asyncio.Lock()
         self._pipeline: Pipeline | None = None
@@ -144,6 +148,8 @@ class Producer(Generic[K, V]):
         and for a malformed record TypeError, ValueError or SerializationError.
         """
         pipeline = self._pipeline or self._open()
+        if self._traced is not None:
+            return self._traced.send(pipeline, topic, key, value, headers, partition, timestamp_ms)
         return pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
 
     def post(
@@ -178,8 +184,10 @@ class Producer(Generic[K, V]):
         raise, at the first failure; other records may have been written.
         """
         pipeline = self._open()
-        call = BulkSend(pipeline, topic, partition, headers)
-        return await call.run(keys, values, pipeline.deadline(timeout_ms))
+        tracing = self._traced and self._traced.send_many(topic, values, headers)
+        with tracing or nullcontext(headers) as traced_headers:
+            call = BulkSend(pipeline, topic, partition, traced_headers)
+            return await call.run(keys, values, pipeline.deadline(timeout_ms))
 
     async def ready(self, timeout_ms: float | None = None) -> None:
         """Pace a loop that sends without awaiting; cheap enough to call for every record.

@@ -6,7 +6,7 @@ import contextlib
 import logging
 from typing import TYPE_CHECKING, Any
 
-from minikafka_client.errors import ClientError, Closed, TransactionAborted
+from minikafka_client.errors import ClientError, Closed, TransactionAborted, TransactionStateError
 from minikafka_client.producer.pipeline import Pipeline
 
 if TYPE_CHECKING:  # a program that only produces need not load it
@@ -28,8 +28,11 @@ class Transaction:
 
     async def __aenter__(self) -> None:
         try:
-            await self._manager.begin(self._pipeline.deadline(self._timeout_ms))
+            await self._manager.begin(self._pipeline.deadline(self._timeout_ms), self._consumer)
+        except TransactionStateError:
+            raise  # nested: the consumer's records belong to the transaction that is open
         except BaseException:
+            self._manager.fail_reader_of(self._consumer)
             self._rewind()
             raise
 

@@ -48,9 +48,15 @@ class _State(Enum):
     ABORTING = auto()
 
 
+class _InputRewound(ClientError):
+    retriable = True
+
+
 @dataclass
 class _Transaction:
     owner: asyncio.Task[object] | None
+    consumer: object = None
+    """Whose progress it commits at its end."""
     state: _State = _State.OPEN
     started: bool = False
     """Whether a broker may know of it."""
@@ -105,7 +111,7 @@ class TransactionManager:
 
     # --- the application's calls; `Producer` documents them
 
-    async def begin(self, deadline: float) -> None:
+    async def begin(self, deadline: float, consumer: object = None) -> None:
         """Open a transaction, after the previous one has ended."""
         caller = asyncio.current_task()
         while (previous := self._latest) is not None and not previous.ended.is_set():
@@ -115,7 +121,7 @@ class TransactionManager:
                 raise Timeout(self._cluster.explain(f"{self._name}: the previous has not ended"))
         self._raise_if_fatal()
         self._in_doubt.pop(caller, None)
-        self._latest = _Transaction(caller)
+        self._latest = _Transaction(caller, consumer)
 
     def check_open(self) -> _Transaction:
         """The transaction that takes records and offsets. Raises the reason if there is none."""
@@ -202,6 +208,14 @@ class TransactionManager:
         if transaction is not None and transaction.failure is None:
             transaction.failure = error
             self._incomplete.fail_all(self._aborted(transaction))
+
+    def fail_reader_of(self, consumer: object) -> None:
+        """The consumer is rewound: an open transaction would commit output without its offsets."""
+        transaction = self._latest
+        if consumer is None or transaction is None or transaction.state is not _State.OPEN:
+            return
+        if transaction.consumer is consumer:
+            self.fail(_InputRewound("a task that could not begin its own has rewound the consumer"))
 
     def has_failed_with(self, error: BaseException) -> bool:
         """Whether this is the error that ruled out a commit."""

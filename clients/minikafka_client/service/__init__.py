@@ -7,7 +7,8 @@
 It uses only the public interface of the consumer and the producer. See docs/client/services.md.
 """
 
+from minikafka_client.service.health import Health
 from minikafka_client.service.processor import Handler, Retry
-from minikafka_client.service.service import Health, Service, run
+from minikafka_client.service.service import Service, run
 
 __all__ = ["Handler", "Health", "Retry", "Service", "run"]

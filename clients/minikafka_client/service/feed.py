@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, get_args
 
+from minikafka_client.callbacks import call_hook, check_hook
 from minikafka_client.config import at_least
-from minikafka_client.consumer import Consumer
-from minikafka_client.consumer.hooks import RebalanceHook, call_hook
+from minikafka_client.consumer import Consumer, RebalanceHook
 from minikafka_client.errors import (
     AuthenticationError,
     AuthorizationError,
     ClientError,
+    Closed,
     ConfigError,
 )
 from minikafka_client.fetched import TopicPartition
@@ -66,6 +68,8 @@ class Feed:
         self._scheduler = scheduler
         hooks = {"on_assigned": self._assigned, "on_revoked": self._revoked, "on_lost": self._lost}
         self._hooks: dict[str, RebalanceHook | None] = {name: options.get(name) for name in hooks}
+        for hook in self._hooks.values():
+            check_hook(hook)
         self.consumer = make_consumer(
             **{**options, **hooks}, auto_commit_ms=None, drain_timeout_ms=0
         )
@@ -98,11 +102,13 @@ class Feed:
 
     def lag(self) -> dict[TopicPartition, int]:
         """See `Service.lag`."""
-        return {
-            place: unread + sum(not job.finished for job in self.windows[place].jobs)
-            for place in self.consumer.assignment
-            if place in self.windows and (unread := self.consumer.lag(place)) is not None
-        }
+        lags = {}
+        for window in [*self.windows.values()]:
+            # Seen from another thread, the partition may be gone at any moment.
+            with contextlib.suppress(ConfigError, Closed):
+                if (unread := self.consumer.lag(window.place)) is not None:
+                    lags[window.place] = unread + window.unfinished_count
+        return lags
 
     # --- commits
 

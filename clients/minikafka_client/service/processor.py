@@ -5,20 +5,23 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextvars import copy_context
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from minikafka.channel.backoff import Backoff
+from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.entropy import random_source
+from minikafka.runtime.tasks import yield_to_loop
+from minikafka_client.callbacks import NeverRuns, check_hook, complete_call
 from minikafka_client.config import at_least
-from minikafka_client.consumer.hooks import call_hook
 from minikafka_client.errors import ClientError, ConfigError, DeserializationError, HandlerError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.observability.tracing import Tracer
-from minikafka_client.producer import Producer
 from minikafka_client.serialization.records import K, RecordDeserializer, V
+from minikafka_client.service.dead_letters import DeadLetters, leaves
 from minikafka_client.service.window import Job
 
 logger = logging.getLogger(__name__)
@@ -26,8 +29,9 @@ logger = logging.getLogger(__name__)
 Handler: TypeAlias = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
 """A record is finished when its handler returns."""
 
-_HEADER_PREFIX: Final = "dead-letter."
-_MESSAGE_MAX_CHARACTERS: Final = 1000
+_LONG_CALL_S: Final = 0.02
+_CATCH_UP_S: Final = 0.005
+"""What the loop is given after a long call of a plain function. A heartbeat takes several turns."""
 
 
 @dataclass(frozen=True)
@@ -35,7 +39,7 @@ class Retry:
     """How often a handler is called for one record; `attempts=None` is without limit.
 
     The backoff doubles from `backoff_ms` to `backoff_max_ms`, with jitter. Exceptions of the types
-    in `give_up_on` are not retried.
+    in `give_up_on` are not retried, also if they come within an ExceptionGroup.
     """
 
     attempts: int | None = 5
@@ -52,32 +56,8 @@ class Retry:
     def allows(self, attempts: int, error: BaseException | None) -> bool:
         """Whether to try again after this many attempts."""
         exhausted = self.attempts is not None and attempts >= self.attempts
-        return not exhausted and not isinstance(error, self.give_up_on)
-
-
-class DeadLetters(NamedTuple):
-    """Where records go that cannot be handled."""
-
-    producer: Producer
-    topic: str
-    group: str
-
-    async def send(self, record: ConsumerRecord, attempts: int, error: BaseException) -> None:
-        """Write the original bytes and headers, plus origin and cause. Raises ClientError."""
-        facts = {
-            "topic": record.topic,
-            "partition": record.partition,
-            "offset": record.offset,
-            "timestamp": record.timestamp_ms,
-            "group": self.group,
-            "attempts": attempts,
-            "error.class": type(error).__name__,
-            "error.message": str(error)[:_MESSAGE_MAX_CHARACTERS],
-        }
-        headers = [each for each in record.headers if not each[0].startswith(_HEADER_PREFIX)]
-        for name, fact in facts.items():
-            headers.append((_HEADER_PREFIX + name, str(fact).encode(errors="backslashreplace")))
-        await self.producer.send(self.topic, record.value, key=record.key, headers=headers)
+        causes = () if error is None else (error, *leaves(error))
+        return not exhausted and not any(isinstance(each, self.give_up_on) for each in causes)
 
 
 @dataclass(kw_only=True)
@@ -97,11 +77,13 @@ class RecordProcessor:
         retry: object = self.retry
         if not callable(handler):
             raise ConfigError(f"the handler is {handler!r}: the first argument is a function")
+        check_hook(handler)
         if not isinstance(retry, Retry):
             raise ConfigError(f"retry is {retry!r}: pass Retry(attempts=...)")
         if self.timeout_ms is not None:
             at_least("handler_timeout_ms", self.timeout_ms, 1)
         self._random = random_source()
+        self._next_call_at = 0.0
         self._handled = self.metrics.counter("records-handled-total")
         self._retried = self.metrics.counter("handler-retry-total")
         self._dead = self.metrics.counter("dead-letter-total")
@@ -110,28 +92,33 @@ class RecordProcessor:
     async def attempt(self, job: Job) -> float | None:
         """None if the job is finished, else the seconds until its next attempt.
 
-        Raises HandlerError or DeserializationError if there is no dead-letter topic, and errors of
-        that topic or of a schema registry that are not retriable.
+        Raises HandlerError or DeserializationError if there is no dead-letter topic, errors of that
+        topic or of a schema registry that are not retriable, and NeverRuns.
         """
         try:
             if job.failure is None:
                 await self._handle(job)
             if job.failure is not None:
                 await self._give_up(job, job.failure)
+        except asyncio.CancelledError:
+            if job.is_abandoned:
+                raise
+            return self._back_off(job, "the application has cancelled the record's task")
         except ClientError as error:
             if not error.retriable and (
                 error is job.failure or not isinstance(error, HandlerError)
             ):
                 raise
-            retry = self.retry
-            job.backoff = job.backoff or Backoff(
-                self._random, retry.backoff_ms, retry.backoff_max_ms
-            )
-            delay_s = job.backoff.next_delay_s()
-            self._retried.value += 1
-            logger.warning("retrying in %.1f s: %s", delay_s, error)
-            return delay_s
+            return self._back_off(job, str(error))
         return None
+
+    def _back_off(self, job: Job, reason: str) -> float:
+        retry = self.retry
+        job.backoff = job.backoff or Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
+        job.obstacle, delay_s = reason, job.backoff.next_delay_s()
+        self._retried.value += 1
+        logger.warning("retrying in %.1f s: %s", delay_s, reason)
+        return delay_s
 
     async def _handle(self, job: Job) -> None:
         """Sets `job.failure` if the record is hopeless; raises HandlerError if it is not."""
@@ -146,31 +133,74 @@ class RecordProcessor:
             await self._call_handler(job, record)
         except DeserializationError as error:
             job.failure = error
+            with contextlib.suppress(DeserializationError), self._span(job, job.record):
+                raise  # for the span to record it
         except HandlerError as error:
             if self.retry.allows(job.attempts, error.__cause__):
                 raise
             job.failure = error
 
+    @contextlib.contextmanager
+    def _traced(self, tracer: Tracer, job: Job, record: ConsumerRecord[Any, Any]) -> Iterator[None]:
+        with tracer.process(record):
+            job.trace = copy_context()
+            yield
+
+    def _span(
+        self, job: Job, record: ConsumerRecord[Any, Any]
+    ) -> contextlib.AbstractContextManager[None]:
+        tracer = self.tracer
+        return contextlib.nullcontext() if tracer is None else self._traced(tracer, job, record)
+
     async def _call_handler(self, job: Job, record: ConsumerRecord[Any, Any]) -> None:
-        now, task = asyncio.get_running_loop().time, asyncio.current_task()
+        while self._next_call_at > real_time_s():  # noqa: ASYNC110 -- it waits for time to pass
+            await asyncio.sleep(_CATCH_UP_S)
+        now = asyncio.get_running_loop().time
         began = now()
         try:
-            with contextlib.nullcontext() if self.tracer is None else self.tracer.process(record):
-                async with asyncio.timeout(self.timeout_ms and self.timeout_ms / 1000):
-                    await call_hook(self.handler, record)
+            with self._span(job, record):
+                await self._call_in_time(record)
+        except NeverRuns:
+            raise
         except (Exception, asyncio.CancelledError) as error:
-            # A CancelledError is a failure, too, if it comes from something the handler awaited.
-            if task is not None and task.cancelling():
+            # `Task.cancelling` cannot tell whose cancellation it was: a handler's own timeout
+            # raises it for good, and before Python 3.13 so does a TaskGroup that fails.
+            if job.is_abandoned:
                 raise asyncio.CancelledError from error
             raise HandlerError(job.record, job.attempts, error) from error
         self._handled.value += 1
         self._latency.record(now() - began)
 
+    async def _call_in_time(self, record: ConsumerRecord[Any, Any]) -> None:
+        """Raises TimeoutError also if the handler swallows or mistakes the cancellation."""
+        timeout = asyncio.timeout(self.timeout_ms and self.timeout_ms / 1000)
+        try:
+            async with timeout:
+                await complete_call(self._call(record))
+        except asyncio.CancelledError:
+            if not timeout.expired():
+                raise
+        if timeout.expired():
+            raise TimeoutError(f"the handler took more than {self.timeout_ms:g} ms")
+
+    def _call(self, record: ConsumerRecord[Any, Any]) -> object:
+        """Plain functions that ran back to back would starve heartbeats and commits."""
+        began = real_time_s()
+        try:
+            return self.handler(record)
+        finally:
+            if (ended := real_time_s()) - began > _LONG_CALL_S:
+                self._next_call_at = ended + _CATCH_UP_S
+
     async def _give_up(self, job: Job, failure: ClientError) -> None:
+        # If the application is cancelling all its tasks, the record is not to blame: this lets
+        # `Service.run` hear of it, and abandon the job.
+        await yield_to_loop()
         if self.dead_letters is None:
             failure.add_note("Pass dead_letter_topic= to set such records aside and go on.")
             raise failure
         cause = failure.__cause__ or failure
-        await self.dead_letters.send(job.record, job.attempts, cause)
+        job.obstacle = f"its dead letter is not written to {self.dead_letters.topic} yet"
+        await self.dead_letters.send(job.record, job.attempts, cause, job.trace or copy_context())
         self._dead.value += 1
         logger.error("moved to %s: %s", self.dead_letters.topic, failure, exc_info=cause)

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection
+from contextvars import copy_context
 from heapq import heappop, heappush
 from itertools import count
 from typing import Final
@@ -55,6 +56,10 @@ class Scheduler:
         """The jobs that run or wait for a retry."""
         return [*self._running, *self._retries]
 
+    def start(self) -> None:
+        """Every attempt begins with the context variables that the caller has now."""
+        self._scope.context = copy_context()
+
     def submit(self, window: PartitionWindow, record: ConsumerRecord) -> None:
         """Handle the record when its turn comes."""
         job = Job(next(self._numbers), record, window)
@@ -74,7 +79,7 @@ class Scheduler:
         self.begin_drain(windows, timeout_s)
         try:
             with contextlib.suppress(TimeoutError):
-                while busy := [window for window in windows if self._is_busy(window)]:
+                while timeout_s and (busy := [each for each in windows if self._is_busy(each)]):
                     self._changed.clear()
                     async with asyncio.timeout_at(max(each.drain_deadline for each in busy)):
                         await self._changed.wait()
@@ -98,6 +103,7 @@ class Scheduler:
             if job in self._retries:
                 self._retries.pop(job)[1].cancel()
             else:
+                job.is_abandoned = True
                 cancelled.append(self._running.pop(job))
                 cancelled[-1].cancel()
         self._start_ready()
@@ -113,15 +119,15 @@ class Scheduler:
             number, job = heappop(self._ready)
             if number <= job.window.cutoff:
                 job.window.last_started = max(job.window.last_started, number)
+                job.started = min(job.started, asyncio.get_running_loop().time())
                 self._running[job] = self._scope.spawn(self._run(job), "handler")
         self._changed.set()
 
     async def _run(self, job: Job) -> None:
         loop, window = asyncio.get_running_loop(), job.window
-        job.started = min(job.started, loop.time())
         try:
             delay_s = await self._attempt(job)
-            if job not in self._running:
+            if job.is_abandoned:
                 return  # the handler has swallowed its cancellation, so its work may be cut short
             if delay_s is not None:
                 timer = loop.call_later(delay_s, self._enqueue, job)

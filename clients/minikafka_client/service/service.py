@@ -5,31 +5,31 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Coroutine, Iterable
 from contextlib import AsyncExitStack
 from functools import partial
 from signal import SIGINT, SIGTERM, Signals
-from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Generic
 
-from minikafka.runtime.tasks import Scope
-from minikafka_client.config import CallOptions, ConnectionOptions, at_least
+from minikafka.runtime.tasks import Scope, call_in_loop
+from minikafka_client.config import CallOptions, ConnectionOptions, at_least, parse_bootstrap
 from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.settings import topic_names, topic_pattern
-from minikafka_client.errors import Closed, ConfigError
+from minikafka_client.errors import ClientError, Closed, ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
+from minikafka_client.observability.tracing import SpanTracer
 from minikafka_client.options.translation import translate_call
-from minikafka_client.producer import Producer
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.service.dead_letters import DeadLetters
 from minikafka_client.service.feed import Feed, FeedSettings
-from minikafka_client.service.processor import DeadLetters, Handler, RecordProcessor, Retry
+from minikafka_client.service.health import Health, State, Watchdog
+from minikafka_client.service.processor import Handler, RecordProcessor, Retry
 from minikafka_client.service.scheduler import Scheduler
 from minikafka_client.service.signals import on_signals
 from minikafka_client.service.window import Order, PartitionWindow
 
 logger = logging.getLogger(__name__)
-
-State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", "failed"]
 
 _DEFAULT_RETRY: Final = Retry()
 _CONSUMER_DEFAULTS: Final = {"start": "earliest", "rebalance_timeout_ms": 60_000}
@@ -39,26 +39,14 @@ _REPLACED_OPTIONS: Final = {
 }
 
 
-class Health(NamedTuple):
-    """A snapshot for a readiness or liveness probe; `_asdict()` can be dumped as JSON."""
-
-    healthy: bool
-    """Running, in contact with the group's coordinator, and not stuck at a record."""
-    state: State
-    problem: str | None
-    assignment: list[TopicPartition]
-    lag: int
-    in_progress: int
-    """Records whose handler runs or waits for a retry."""
-
-
 class Service(Generic[K, V]):
     """Calls `handler` for each record of a consumer group, at least once. Durations are in ms.
 
     Up to `concurrency` handlers run at a time; records with the same key run in order. A record
     that still fails after `retry` goes to `dead_letter_topic`; without one, the service stops. At
-    most `max_pending` records of a partition are held beyond its oldest unfinished one. Other
-    options are the consumer's, with `start="earliest"` by default. Raises ConfigError.
+    most `max_pending` records of a partition are held beyond its oldest unfinished one.
+    `max_request_bytes` is for the producer of dead letters. Other options are the consumer's, with
+    `start="earliest"` by default. Raises ConfigError.
     """
 
     def __init__(
@@ -78,6 +66,7 @@ class Service(Generic[K, V]):
         commit_interval_ms: float = 1_000,
         stuck_after_ms: float = 300_000,
         max_pending: int = 1_000,
+        max_request_bytes: int | None = None,
         stop_signals: Iterable[Signals] = (SIGTERM, SIGINT),
         **options: Any,
     ) -> None:
@@ -91,9 +80,12 @@ class Service(Generic[K, V]):
         self._dead_letters: DeadLetters | None = None
         if dead_letter_topic is not None:
             shared = {k: v for k, v in options.items() if k in ConnectionOptions.__annotations__}
-            self._dead_letters = DeadLetters(
-                Producer(bootstrap, **shared), dead_letter_topic, group
-            )
+            shared["max_request_bytes"] = max_request_bytes
+            self._dead_letters = DeadLetters(bootstrap, dead_letter_topic, group, shared)
+        if isinstance(tracer := options.get("tracer"), SpanTracer) and not isinstance(tracer, type):
+            client_id = options.get("client_id", "minikafka-consumer")
+            server = parse_bootstrap(bootstrap)[0]
+            tracer = tracer.for_client(client_id=client_id, group=group, server=server)
         self._metrics = Metrics()
         processor = RecordProcessor(
             handler=handler,
@@ -101,15 +93,16 @@ class Service(Generic[K, V]):
             retry=retry,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
             dead_letters=self._dead_letters,
-            tracer=options.get("tracer"),
+            tracer=tracer,
             metrics=self._metrics,
         )
         self._scheduler = Scheduler(concurrency, processor.attempt, self._progressed, self._fail)
         make_consumer = partial(Consumer, bootstrap, *names, group=group)
         self._feed = Feed(make_consumer, options, settings, self._scheduler)
         self._drain_timeout_s = drain_timeout_ms / 1000
-        self._stuck_after_s = stuck_after_ms / 1000
+        self._watchdog = Watchdog(stuck_after_ms / 1000)
         self._stop_signals = tuple(stop_signals)
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._stopping = asyncio.Event()
         self._state: State = "new"
         self._failure: BaseException | None = None
@@ -123,7 +116,8 @@ class Service(Generic[K, V]):
         """
         if self._state != "new":
             raise Closed("a Service runs only once")
-        self._state = "starting"
+        self._state, self._loop = "starting", asyncio.get_running_loop()
+        self._scheduler.start()
         try:
             with on_signals(self._stop_signals, self._signalled):
                 await self._serve()
@@ -133,32 +127,28 @@ class Service(Generic[K, V]):
             raise self._failure
 
     def stop(self) -> None:
-        """Begin an orderly shutdown; `run` returns when it is over. A handler may call this."""
-        if self._state == "running":
-            self._state = "draining"
-            self._feed.consumer.stop()
-            self._scheduler.begin_drain(self._feed.windows.values(), self._drain_timeout_s)
-        self._stopping.set()
+        """Begin an orderly shutdown; `run` returns when it is over.
+
+        A handler or another thread may call this.
+        """
+        if self._loop is None:
+            self._stop()
+        else:
+            call_in_loop(self._loop, self._stop)
 
     def health(self) -> Health:
-        """The current condition, without any request."""
-        jobs = self._scheduler.in_progress
-        problem = self._feed.problem if self._failure is None else str(self._failure)
-        if problem is None and jobs:
-            oldest = min(jobs, key=lambda job: job.started)
-            age_s = asyncio.get_running_loop().time() - oldest.started
-            if age_s >= self._stuck_after_s:
-                topic, partition, offset = oldest.record[:3]
-                problem = f"{topic}-{partition} is stuck at offset {offset} for {age_s:.0f} s"
-        healthy = self._state == "running" and problem is None
-        assignment = [window.place for window in self._feed.windows.values()]
-        return Health(
-            healthy, self._state, problem, assignment, sum(self.lag().values()), len(jobs)
-        )
+        """The current condition, without any request. Any thread may ask."""
+        state, feed, jobs = self._state, self._feed, self._scheduler.in_progress
+        problem = feed.problem if self._failure is None else str(self._failure)
+        if problem is None and state in ("running", "draining"):
+            problem = self._watchdog.problem(jobs, feed.consumer.stalls())
+        healthy = state == "running" and problem is None
+        assignment = [window.place for window in [*feed.windows.values()]]
+        return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
 
     def lag(self) -> dict[TopicPartition, int]:
         """The unread and unfinished records of each assigned partition, as of its last fetch."""
-        return self._feed.lag() if self._feed.windows else {}
+        return self._feed.lag()
 
     def metrics(self) -> dict[str, float]:
         """The consumer's metrics and the handler's, by name."""
@@ -171,12 +161,28 @@ class Service(Generic[K, V]):
                 # Unacknowledged dead letters are not committed, so they need no flush.
                 shutdown.push_async_callback(self._dead_letters.producer.close, 0)
             shutdown.push_async_callback(feed.consumer.close)  # commits, through on_revoked
-            shutdown.push_async_callback(self._drain, 0)
             shutdown.push_async_callback(scope.close)
-            shutdown.callback(self.stop)
-            scope.spawn(self._start_and_read(scope), "reader")
+            shutdown.push_async_callback(self._drain, 0)
+            shutdown.callback(self._stop)
+            self._spawn(scope, self._watchdog.run(), "watchdog")
+            self._spawn(scope, self._start_and_read(scope), "reader")
             await self._stopping.wait()
             await self._drain(self._drain_timeout_s)
+
+    def _spawn(self, scope: Scope, work: Coroutine[Any, Any, None], name: str) -> None:
+        def ended(task: asyncio.Task[None]) -> None:
+            if task.cancelled() and not self._stopping.is_set():
+                text = f"the application has cancelled the service's task {name!r}"
+                self._fail(name, ClientError(text))
+
+        scope.spawn(work, name).add_done_callback(ended)
+
+    def _stop(self) -> None:
+        if self._state == "running":
+            self._state = "draining"
+            self._feed.consumer.stop()
+            self._scheduler.begin_drain(self._feed.windows.values(), self._drain_timeout_s)
+        self._stopping.set()
 
     async def _start_and_read(self, scope: Scope) -> None:
         if self._dead_letters is not None:
@@ -184,7 +190,7 @@ class Service(Generic[K, V]):
         await self._feed.consumer.start()
         if not self._stopping.is_set():
             self._state = "running"
-            scope.spawn(self._feed.commit_periodically(), "commits")
+            self._spawn(scope, self._feed.commit_periodically(), "commits")
             await self._feed.read()
 
     async def _drain(self, timeout_s: float) -> None:

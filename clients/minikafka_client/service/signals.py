@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -16,14 +17,19 @@ class _Handler:
         self.active = True
         self._callback = callback
         self._loop = asyncio.get_running_loop()
+        self._pid = os.getpid()
         self.previous = signal.getsignal(number)
         signal.signal(number, self)
 
-    def __call__(self, *_: object) -> None:
+    def __call__(self, number: int, frame: object) -> None:
+        if os.getpid() != self._pid:  # a forked worker, which `terminate()` must still end
+            signal.signal(number, self.previous or signal.SIG_DFL)
+            signal.raise_signal(number)
+            return
         if self.active:
             self._loop.call_soon_threadsafe(self._callback)
         if isinstance(self.previous, _Handler):
-            self.previous()
+            self.previous(number, frame)
 
 
 @contextmanager

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Hashable
+from contextvars import Context
 from dataclasses import dataclass
 from math import inf
 from typing import Final, Literal, TypeAlias
@@ -31,7 +32,13 @@ class Job:
     backoff: Backoff | None = None
     failure: ClientError | None = None
     """Why the record is given up; only its dead letter remains to be written."""
+    trace: Context | None = None
+    """The context within the tracer's span of the last attempt."""
+    obstacle: str | None = None
+    """Why it is not finished yet, unless its first attempt is still running."""
     finished: bool = False
+    is_abandoned: bool = False
+    """The service has cancelled it. Any other cancellation is the application's own affair."""
 
 
 class PartitionWindow:
@@ -42,6 +49,7 @@ class PartitionWindow:
         self.jobs: deque[Job] = deque()
         self.finished_offset: int | None = None
         """The offset to commit."""
+        self.unfinished_count = 0
         self.committed_offset: int | None = None
         self.last_started = -1
         self.cutoff: float = inf
@@ -68,6 +76,7 @@ class PartitionWindow:
         if not self.jobs:
             self.finished_offset = job.record.offset
         self.jobs.append(job)
+        self.unfinished_count += 1
         self._size_bytes += _size_bytes(job.record)
         lane = self._lanes.setdefault(self._lane_key(job), deque())
         lane.append(job)
@@ -76,6 +85,7 @@ class PartitionWindow:
     def finish(self, job: Job) -> Job | None:
         """Returns the job that waited for this one, if any."""
         job.finished = True
+        self.unfinished_count -= 1
         while self.jobs and self.jobs[0].finished:
             record = self.jobs.popleft().record
             self._size_bytes -= _size_bytes(record)

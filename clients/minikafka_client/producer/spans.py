@@ -1,0 +1,82 @@
+"""A producer's use of its tracer: headers for each record, and a span that lasts to its outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sized
+from contextlib import contextmanager
+
+from minikafka_client.config import ClientConfig
+from minikafka_client.observability.tracing import (
+    SendSpan,
+    SpanTracer,
+    Tracer,
+    with_trace_headers,
+)
+from minikafka_client.producer.delivery import Delivery
+from minikafka_client.producer.pipeline import Pipeline
+from minikafka_client.producer.record import HeadersLike, check_headers
+
+
+class TracedSends:
+    """Wraps `Producer.send` and `Producer.send_many`."""
+
+    def __init__(self, tracer: Tracer, config: ClientConfig) -> None:
+        self._tracer = tracer
+        self._spans: SpanTracer | None = None
+        if isinstance(tracer, SpanTracer):
+            self._spans = tracer.for_client(client_id=config.client_id, server=config.bootstrap[0])
+
+    def send(
+        self,
+        pipeline: Pipeline,
+        topic: str,
+        key: object,
+        value: object,
+        headers: HeadersLike,
+        partition: int | None,
+        timestamp_ms: int | None,
+    ) -> Delivery:
+        """As `Pipeline.accept`, with the caller's trace context among the headers."""
+        pairs = list(check_headers(headers or ()))
+        if self._spans is None:
+            headers = with_trace_headers(pairs, self._tracer.inject(topic))
+            return pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
+        span = self._spans.start_send(topic, pairs, key=key, is_tombstone=value is None)
+        with _ending_on_error(span):
+            headers = with_trace_headers(pairs, span.headers)
+            delivery = pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
+
+        def end_when_done(_: object = None) -> None:
+            if not delivery.done:  # again if the record has moved to another batch
+                delivery.batch.wait(pipeline.loop).add_done_callback(end_when_done)
+            elif delivery.failure is not None:
+                span.end(delivery.failure)
+            else:
+                span.end(None, *delivery.batch.metadata(delivery.index)[1:3])
+
+        end_when_done()
+        return delivery
+
+    @contextmanager
+    def send_many(
+        self, topic: str, values: Iterable[object], headers: HeadersLike
+    ) -> Iterator[HeadersLike]:
+        """The headers for all records that are sent and awaited within the block."""
+        pairs = list(check_headers(headers or ()))
+        if self._spans is None:
+            yield with_trace_headers(pairs, self._tracer.inject(topic))
+            return
+        count = len(values) if isinstance(values, Sized) else None
+        span = self._spans.start_send(topic, pairs, batch_count=count)
+        with _ending_on_error(span):
+            yield with_trace_headers(pairs, span.headers)
+        span.end(None)
+
+
+@contextmanager
+def _ending_on_error(span: SendSpan) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as error:
+        span.end(error)
+        raise

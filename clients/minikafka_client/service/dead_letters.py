@@ -1,0 +1,148 @@
+"""Writes the records that cannot be handled to a topic, with their origin and the cause.
+
+A topic's max.message.bytes counts compressed bytes, and a record may have only just fitted its own
+topic. So letters are compressed, and one that is still too large gives up what was added to it.
+Key, value and the original headers are never cut.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Iterator, Mapping
+from contextvars import Context
+from traceback import TracebackException
+from typing import Any, Final
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.records.compression import CODEC_NAMES, compress
+from minikafka.records.errors import MissingExtraError
+from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka_client.errors import BrokerError
+from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.producer import Producer
+
+logger = logging.getLogger(__name__)
+
+_HEADER_PREFIX: Final = "dead-letter."
+_MESSAGE_MAX_CHARACTERS: Final = 1000
+_TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
+_ORIGIN: Final = ("topic", "partition", "offset")
+
+
+class DeadLetters:
+    """Owns the producer of dead letters; `options` are that producer's."""
+
+    def __init__(
+        self, bootstrap: str | list[str], topic: str, group: str, options: Mapping[str, Any]
+    ) -> None:
+        self.topic = topic
+        self._bootstrap = bootstrap
+        self._group = group
+        # The service's windows bound what is held.
+        self._options = {**options, "buffer_bytes": DECOMPRESSED_LIMIT_BYTES}
+        self.producer = self._new_producer(compression="gzip")
+
+    async def send(
+        self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context
+    ) -> None:
+        """Write the original bytes and headers, in the context `trace`. Raises ClientError."""
+        facts = {
+            "topic": record.topic,
+            "partition": record.partition,
+            "offset": record.offset,
+            "timestamp": record.timestamp_ms,
+            "group": self._group,
+            "attempts": attempts,
+            "error.class": type(error).__name__,
+            "error.message": _message(error)[:_MESSAGE_MAX_CHARACTERS],
+        }
+        try:
+            await self._write(self.producer, record, facts, trace)
+        except BrokerError as refusal:
+            if refusal.code not in _TOO_LARGE:
+                raise
+            await self._write_smaller(record, facts, trace)
+
+    async def _write_smaller(
+        self, record: ConsumerRecord, facts: Mapping[str, object], trace: Context
+    ) -> None:
+        """Rare, so each try has a producer of its own, with the codec that suits this record."""
+        compression = _best_codec(record)
+        for names in (tuple(facts), _ORIGIN, ()):
+            tracer = self._options.get("tracer") if names else None
+            producer = self._new_producer(compression=compression, tracer=tracer)
+            try:
+                await producer.start()
+                await self._write(producer, record, {name: facts[name] for name in names}, trace)
+            except BrokerError as refusal:
+                if refusal.code not in _TOO_LARGE:
+                    raise
+                code = refusal.code
+            else:
+                if len(names) < len(facts):
+                    text = "%s had no room for all dead-letter headers of %s-%d at offset %d"
+                    logger.warning(text, self.topic, *record[:3])
+                return
+            finally:
+                await producer.close(0)
+        raise BrokerError(
+            code,
+            self.topic,
+            f"the dead letter of {_origin(record)} is too large even when compressed: "
+            f"give this topic the max.message.bytes of {record.topic} or more, "
+            "and check max_request_bytes",
+        )
+
+    async def _write(
+        self,
+        producer: Producer,
+        record: ConsumerRecord,
+        facts: Mapping[str, object],
+        trace: Context,
+    ) -> None:
+        headers = [each for each in record.headers if not each[0].startswith(_HEADER_PREFIX)]
+        for name, fact in facts.items():
+            headers.append((_HEADER_PREFIX + name, str(fact).encode(errors="backslashreplace")))
+        send = producer.send
+        try:
+            await trace.run(send, self.topic, record.value, key=record.key, headers=headers)
+        except BrokerError as refusal:
+            if refusal.code is not ErrorCode.INVALID_RECORD or record.key is not None:
+                raise
+            key = _origin(record).encode()  # a compacted topic takes no record without one
+            await trace.run(send, self.topic, record.value, key=key, headers=headers)
+
+    def _new_producer(self, **options: Any) -> Producer:
+        # Failures are raised by `send`; the producer would log them as well.
+        return Producer(self._bootstrap, on_failure=lambda *_: None, **self._options | options)
+
+
+def leaves(error: BaseException) -> Iterator[BaseException]:
+    """The error itself, or all that an exception group holds."""
+    if isinstance(error, BaseExceptionGroup):
+        for each in error.exceptions:
+            yield from leaves(each)
+    else:
+        yield error
+
+
+def _message(error: BaseException) -> str:
+    if isinstance(error, BaseExceptionGroup):  # whose own text only counts its errors
+        return "; ".join(f"{type(each).__name__}: {_message(each)}" for each in leaves(error))
+    return str(TracebackException.from_exception(error, limit=0))  # survives a broken __str__
+
+
+def _origin(record: ConsumerRecord) -> str:
+    return f"{record.topic}-{record.partition}@{record.offset}"
+
+
+def _best_codec(record: ConsumerRecord) -> str | None:
+    """The installed codec that makes the record smallest; None if none makes it smaller."""
+    parts = [record.key, record.value, *(value for _, value in record.headers)]
+    data = b"".join(part for part in parts if part)
+    sizes: dict[str | None, int] = {None: len(data)}
+    for name in ("gzip", "zstd", "lz4", "snappy"):
+        with contextlib.suppress(MissingExtraError):
+            sizes[name] = len(compress(CODEC_NAMES[name], data))
+    return min(sizes, key=sizes.__getitem__)
