@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
+.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
 
 ##@ Every day
 
@@ -45,6 +45,9 @@ clean:  ## everything that was made, but not ./data
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 ##@ Before a merge (with check and test, this is .ci/run)
+
+sdk-pythons: $(VENV)/.test  ## the SDK's quick tests on the oldest and the newest Python found, on each loop
+	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_pythons $(SDK_PYTHONS_ARGS)
 
 foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign

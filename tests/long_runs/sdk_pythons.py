@@ -1,0 +1,138 @@
+"""The SDK's tests on the Pythons of this machine, and on each kind of event loop.
+
+PYTHONPATH=tests python -m long_runs.sdk_pythons [--all] [PYTHON ...]
+
+By default its quick tests run on the oldest and the newest Python found; with --all, all of its
+tests on each. Environments are kept in .venv/pythons.
+"""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+OLDEST_SUPPORTED = (3, 11)
+QUICK_TESTS = (
+    "tests/unit/runtime/test_tasks.py",
+    "tests/cluster/test_sdk_asyncio.py",
+    "tests/cluster/test_sdk_dead_letters.py",
+    "tests/cluster/test_sdk_observability.py",
+    "tests/cluster/test_sdk_producer_promises.py",
+    "tests/cluster/test_sdk_service.py",
+)
+ALL_TESTS = ("tests/unit/client", "tests/cluster/test_sdk_*.py", "tests/cluster/sdk_consumer")
+# The whole `test` extra takes minutes to install.
+QUICK_PACKAGES = ("pytest", "pytest-asyncio", "opentelemetry-sdk")
+HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")
+
+Version = tuple[int, int]
+
+
+def candidates() -> Iterator[Path]:
+    """This one, those on PATH, and those that pyenv, uv, mise, asdf and conda keep."""
+    yield Path(sys.executable)
+    for folder in os.get_exec_path():
+        named = Path(folder).glob("python3*")
+        yield from (each for each in named if re.fullmatch(r"python3(\.\d+)?", each.name))
+    for variable, default, pattern in (
+        ("PYENV_ROOT", "~/.pyenv", "versions/3.*"),
+        ("UV_PYTHON_INSTALL_DIR", "~/.local/share/uv/python", "cpython-3.*"),
+        ("MISE_DATA_DIR", "~/.local/share/mise", "installs/python/3.*"),
+        ("ASDF_DATA_DIR", "~/.asdf", "installs/python/3.*"),
+        ("MAMBA_ROOT_PREFIX", "~/.conda", "envs/*"),
+    ):
+        root = Path(os.environ.get(variable, default)).expanduser()
+        yield from sorted(root.glob(f"{pattern}/bin/python3"), reverse=True)
+
+
+def version_of(python: Path) -> Version | None:
+    """None for one that does not start, or that binary packages may not exist for."""
+    program = (
+        "import sys; print(sys.implementation.name, *sys.version_info[:4], 't' in sys.abiflags)"
+    )
+    try:
+        said = subprocess.run([python, "-Sc", program], capture_output=True, text=True, timeout=30)
+    except OSError:  # a link whose Python is gone
+        return None
+    match = re.fullmatch(r"cpython (\d+) (\d+) \d+ final False\n", said.stdout)
+    return None if match is None else (int(match[1]), int(match[2]))
+
+
+def find_pythons(paths: list[Path]) -> dict[Version, Path]:
+    """The first interpreter of each supported version, oldest first."""
+    found: dict[Version, Path] = {}
+    for path in dict.fromkeys(paths):
+        if (version := version_of(path)) is not None and version >= OLDEST_SUPPORTED:
+            found.setdefault(version, path)
+    return dict(sorted(found.items()))
+
+
+def environment(version: Version, python: Path, everything: bool) -> Path:
+    """A Python that has the packages; it is made again when pyproject.toml has changed."""
+    if python == Path(sys.executable):
+        return python
+    folder = ROOT / ".venv/pythons" / f"{version[0]}.{version[1]}"
+    made, stamp = folder / "bin/python", folder / (".all" if everything else ".quick")
+    if not stamp.exists() or stamp.stat().st_mtime < (ROOT / "pyproject.toml").stat().st_mtime:
+        subprocess.run([python, "-m", "venv", "--clear", "--without-pip", folder], check=True)
+        few = [".[compression]", *QUICK_PACKAGES, *HARNESS_PACKAGES]
+        packages = [".[compression,test]"] if everything else few
+        pip = [sys.executable, "-m", "pip", "--python", str(made), "--disable-pip-version-check"]
+        install = ["install", "--quiet", "--no-compile", "--editable", *packages]
+        subprocess.run([*pip, *install], cwd=ROOT, check=True)
+        stamp.touch()
+    return made
+
+
+def passes(version: Version, python: Path, everything: bool) -> bool:
+    """Run the tests on each loop, and print a line for each or else all that pytest said."""
+    python = environment(version, python, everything)
+    patterns = ALL_TESTS if everything else QUICK_TESTS
+    tests = [path for pattern in patterns for path in sorted(ROOT.glob(pattern))]
+    pytest = [str(python), "-m", "pytest", "-q", "-pno:anyio", "-pno:cacheprovider"]
+
+    def on(loop: str) -> bool:
+        done = subprocess.run(
+            [*pytest, "-pharness.loops", f"--loop={loop}", *tests],
+            cwd=ROOT,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        said = done.stdout if done.returncode else done.stdout.splitlines()[-1]
+        sys.stdout.write(f"Python {version[0]}.{version[1]}, {loop}: {said}\n")
+        return done.returncode == 0
+
+    loops = ["asyncio", "uvloop", *(["eager"] if version >= (3, 12) else [])]
+    with ThreadPoolExecutor(len(loops)) as pool:  # the tests mostly wait
+        return all(list(pool.map(on, loops)))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("--all", action="store_true", help="all of the SDK's tests on each Python")
+    parser.add_argument(
+        "pythons", nargs="*", type=Path, help="interpreters; by default those found"
+    )
+    asked, began = parser.parse_args(), time.monotonic()
+    found = find_pythons(asked.pythons or list(candidates()))
+    if not found or len(found) < len(asked.pythons):
+        parser.error("each PYTHON must be another released version of CPython, 3.11 or newer")
+    if not (asked.all or asked.pythons):
+        found = {version: found[version] for version in (min(found), max(found))}
+    with ThreadPoolExecutor(1 if asked.all else 2) as pool:
+        results = list(pool.map(lambda each: passes(*each, asked.all), found.items()))
+    sys.stdout.write(
+        f"{sum(results)} of {len(results)} passed in {time.monotonic() - began:.0f} s\n"
+    )
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
