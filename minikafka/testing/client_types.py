@@ -132,6 +132,7 @@ class BlockingConsumer(ABC, Generic[K, V]):
     end_offsets = _blocking(Consumer.end_offsets)
     partitions = _blocking(Consumer.partitions)
     lag = _plain(Consumer.lag)
+    stalls = _plain(Consumer.stalls)
     metrics = _plain(Consumer.metrics)
 
     @abstractmethod

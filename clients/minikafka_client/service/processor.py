@@ -83,7 +83,8 @@ class RecordProcessor:
         if self.timeout_ms is not None:
             at_least("handler_timeout_ms", self.timeout_ms, 1)
         self._random = random_source()
-        self._next_call_at = 0.0
+        self._caught_up = asyncio.Event()
+        self._caught_up.set()
         self._handled = self.metrics.counter("records-handled-total")
         self._retried = self.metrics.counter("handler-retry-total")
         self._dead = self.metrics.counter("dead-letter-total")
@@ -153,8 +154,8 @@ class RecordProcessor:
         return contextlib.nullcontext() if tracer is None else self._traced(tracer, job, record)
 
     async def _call_handler(self, job: Job, record: ConsumerRecord[Any, Any]) -> None:
-        while self._next_call_at > real_time_s():  # noqa: ASYNC110 -- it waits for time to pass
-            await asyncio.sleep(_CATCH_UP_S)
+        while not self._caught_up.is_set():
+            await self._caught_up.wait()
         now = asyncio.get_running_loop().time
         began = now()
         try:
@@ -189,8 +190,9 @@ class RecordProcessor:
         try:
             return self.handler(record)
         finally:
-            if (ended := real_time_s()) - began > _LONG_CALL_S:
-                self._next_call_at = ended + _CATCH_UP_S
+            if real_time_s() - began > _LONG_CALL_S:
+                self._caught_up.clear()
+                asyncio.get_running_loop().call_later(_CATCH_UP_S, self._caught_up.set)
 
     async def _give_up(self, job: Job, failure: ClientError) -> None:
         # If the application is cancelling all its tasks, the record is not to blame: this lets

@@ -48,7 +48,9 @@ async def test_a_partition_without_its_broker(world: World) -> None:
         await until(lambda: len(service.lag()) == 3 and service.health().lag == 0)
         offsets = await world.admin.describe_topic("__consumer_offsets")
         coordinator = offsets.partitions[0].leader
-        other = next(node for node in world.nodes if node.broker.settings.node_id != coordinator)
+        other = next(
+            node for node in world.nodes if not node.machine.name.endswith(str(coordinator))
+        )
         other.loop.network.cut("client", other.machine.name)
         await until_told(service, "cannot be fetched")
         other.loop.network.heal("client", other.machine.name)
