@@ -105,7 +105,7 @@ async def test_the_example_of_the_manual(
 async def test_records_that_wait_for_a_schema_keep_order_and_content(
     shared_broker: RunningBroker, server: ScriptedRegistry
 ) -> None:
-    bootstrap, registry = shared_broker.bootstrap, SchemaRegistry(server.url)
+    bootstrap, registry = shared_broker.bootstrap, SchemaRegistry(server.url, max_lag_ms=0)
     by_type = serializers.SerializerByType({dict: AvroSerializer(registry, SCHEMA), bytes: bytes})
     by_topic = serializers.SerializerByTopic(
         {"held": by_type, "not-held": serializers.serialize_str}
@@ -134,7 +134,11 @@ async def test_records_that_wait_for_a_schema_keep_order_and_content(
         values = [(await anext(records)).value for _ in range(4)]
     assert values == [{"n": 0}, {"n": 2}, None, {"n": 3}]
     assert [error.offset for error in skipped] == [2, 3, 4]
-    assert server.paths == ["/subjects/held-value/versions", "/schemas/ids/1", "/schemas/ids/9"]
+    assert server.paths[:2] == [
+        "/subjects/held-value/versions",
+        "/schemas/ids/1?subject=held-value",
+    ]
+    assert set(server.paths[2:]) == {"/schemas/ids/9?subject=held-value"}
 
 
 async def test_a_failing_registry_costs_no_record(

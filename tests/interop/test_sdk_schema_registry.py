@@ -143,6 +143,18 @@ async def test_protobuf_both_ways(
     written = protobuf.ProtobufSerializer(kind, theirs, BY_TOPIC)(kind(id=7), context)
     assert written == ours
     assert ProtobufDeserializer(kind)(written) == kind(id=7)
+    assert await read(ProtobufDeserializer(kind, registry=registry), written) == kind(id=7)
+
+
+async def test_protobuf_indexes_in_a_file_that_was_registered_as_text(
+    registry: SchemaRegistry,
+) -> None:
+    text = """syntax = "proto3"; package shop; message Added {}
+        message Order { map<string, string> tags = 2; message Line { int64 id = 1; } }"""
+    await registry.register("lines-value", Schema(text, "PROTOBUF"))
+    line = message_class("shop.Order.Line")
+    data = await write(ProtobufSerializer(registry, line, use_latest_version=True), "lines", line())
+    assert data[5:] == b"\4\2\0"
 
 
 async def test_avro_references(registry: SchemaRegistry, theirs: SchemaRegistryClient) -> None:
@@ -218,7 +230,9 @@ async def test_subject_name_strategies(registry: SchemaRegistry) -> None:
 async def test_an_unknown_id_is_the_records_fault_and_a_wrong_url_is_not(url: str) -> None:
     data = (999_999).to_bytes(5)
     with pytest.raises(ValueError, match="schema id 999999 is unknown"):
-        await read(AvroDeserializer(SchemaRegistry(url)), data)
+        await read(AvroDeserializer(SchemaRegistry(url, max_lag_ms=0)), data)
+    with pytest.raises(ValueError, match="is unknown"):  # a GUID, of which it knows nothing
+        await read(AvroDeserializer(SchemaRegistry(url)), b"\1" * 17)
     with pytest.raises(SchemaRegistryError, match="HTTP 404"):
         await read(AvroDeserializer(SchemaRegistry(f"{url}/wrong")), data)
 

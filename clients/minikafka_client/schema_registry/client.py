@@ -1,23 +1,33 @@
-"""The Schema Registry client. What cannot change, such as the schema of an id, is asked once."""
+"""The Schema Registry client. Answers are cached, and callers share a request under way."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+import logging
+import math
 from collections.abc import Callable, Iterable, Mapping
 from operator import itemgetter
-from typing import Any, Literal, Self, TypeVar, Unpack, cast
+from typing import Any, Final, Literal, Self, TypeVar, Unpack, cast
 from urllib.parse import quote
+from uuid import UUID
 
 from minikafka_client.cluster.lifetime import Lifetime, shared_result
 from minikafka_client.config import at_least
 from minikafka_client.errors import SchemaRegistryError, UnknownOption
-from minikafka_client.schema_registry.schemas import RegisteredSchema, Schema
+from minikafka_client.schema_registry.lag import LagAllowance
+from minikafka_client.schema_registry.schemas import RegisteredSchema, ResolvedSchema, Schema
+from minikafka_client.schema_registry.subjects import qualified
 from minikafka_client.schema_registry.transport import Transport
 from minikafka_client.security.credentials import TokenProvider
 from minikafka_client.security.settings import TlsOptions
 
 T = TypeVar("T")
+
+logger = logging.getLogger("minikafka_client")
+
+_SUBJECTS_CACHED_S: Final = 60.0
+"""An id keeps its schema for good. A subject can be deleted, and its versions counted anew."""
 
 _Request = tuple[str, str, str | None]
 """(method, path, body)."""
@@ -38,16 +48,20 @@ class SchemaRegistry:
         bearer_token: str | TokenProvider | None = None,
         headers: Mapping[str, str] | None = None,
         timeout_ms: float = 10_000,
+        max_lag_ms: float = 2_000,
         **tls: Unpack[TlsOptions],
     ) -> None:
         if unknown := sorted(tls.keys() - TlsOptions.__annotations__.keys()):
             raise UnknownOption(f"{unknown[0]} is not an option of SchemaRegistry")
         at_least("timeout_ms", timeout_ms, 1)
+        at_least("max_lag_ms", max_lag_ms, 0)
         self._transport = Transport(
             urls, basic_auth, bearer_token, headers or {}, timeout_ms / 1000, tls
         )
+        self.lag = LagAllowance(max_lag_ms / 1000, self._transport.address_count)
         self._lifetime = Lifetime()
-        self._results: dict[_Request, Any] = {}
+        self._results: dict[_Request, tuple[float, Any]] = {}
+        """(expiry in the loop's time, result)."""
         self._pending: dict[_Request, asyncio.Task[Any]] = {}
 
     async def __aenter__(self) -> Self:
@@ -74,11 +88,17 @@ class SchemaRegistry:
     ) -> RegisteredSchema:
         """The version of the subject that has this schema; status 404 if there is none."""
         path = _subject_path(subject) + _query(normalize)
-        return await self._cached(_post(path, schema), RegisteredSchema.from_json)
+        return await self._cached(_post(path, schema), _read_version)
 
-    async def get_schema(self, schema_id: int) -> Schema:
-        """The schema with this id."""
-        return await self._cached(("GET", f"/schemas/ids/{schema_id}", None), Schema.from_json)
+    async def get_schema(self, schema_id: int | UUID, subject: str | None = None) -> Schema:
+        """The schema with this id or GUID. The registry finds an id's context by `subject`."""
+        schema, _ = await self._locate(schema_id, subject)
+        return schema
+
+    async def resolve(self, schema_id: int | UUID, subject: str | None = None) -> ResolvedSchema:
+        """As `get_schema`, with the references from the context in which it was found."""
+        schema, found_under = await self._locate(schema_id, subject)
+        return ResolvedSchema(schema, await self.resolve_references(schema, found_under or subject))
 
     async def get_version(
         self, subject: str, version: int | Literal["latest"] = "latest"
@@ -86,22 +106,31 @@ class SchemaRegistry:
         """A version of a subject. The latest one is not cached."""
         send = self._send if version in ("latest", -1) else self._cached
         path = f"{_subject_path(subject)}/versions/{version}"
-        return await send(("GET", path, None), RegisteredSchema.from_json)
+        return await send(("GET", path, None), _read_version)
 
-    async def resolve_references(self, schema: Schema) -> dict[str, Schema]:
-        """All schemas that this one needs, by reference name, each after those that it needs."""
+    async def resolve_references(
+        self, schema: Schema, subject: str | None = None
+    ) -> dict[str, Schema]:
+        """All schemas that this one needs, by reference name, each after those that it needs.
+
+        They are sought in the context of `subject`, among soft-deleted versions too. Of two with
+        one name the first counts, as in Java. Nothing is cached: after a hard delete, the same
+        subject and version may stand for another schema.
+        """
         resolved: dict[str, Schema] = {}
         seen: set[str] = set()
 
-        async def visit(referrer: Schema) -> None:
-            for name, subject, version in referrer.references:
+        async def visit(referrer: Schema, referrer_subject: str | None) -> None:
+            for name, target, version in referrer.references:
                 if name not in seen:
                     seen.add(name)
-                    referenced = (await self.get_version(subject, version)).schema
-                    await visit(referenced)
-                    resolved[name] = referenced
+                    asked = qualified(target, referrer_subject)
+                    path = f"{_subject_path(asked)}/versions/{version}?deleted=true"
+                    found = await self._send(("GET", path, None), RegisteredSchema.from_json)
+                    await visit(found.schema, qualified(found.subject, asked))
+                    resolved[name] = found.schema
 
-        await visit(schema)
+        await visit(schema, subject)
         return resolved
 
     async def list_subjects(self) -> list[str]:
@@ -127,26 +156,37 @@ class SchemaRegistry:
         await self._send(("DELETE", _subject_path(subject), None), list)
         self._results.clear()
 
+    async def _locate(
+        self, schema_id: int | UUID, subject: str | None
+    ) -> tuple[Schema, str | None]:
+        if isinstance(schema_id, UUID):
+            path = f"/schemas/guids/{schema_id}"
+        else:
+            query = f"?subject={quote(subject, safe='')}" if subject else ""
+            path = f"/schemas/ids/{schema_id}{query}"
+        return await self._cached(("GET", path, None), _read_schema, math.inf)
+
     async def _send(self, request: _Request, read: Callable[[Any], T]) -> T:
         return await shared_result(self._lifetime.spawn(self._fetch(request, read), "registry"))
 
-    async def _cached(self, request: _Request, read: Callable[[Any], T]) -> T:
+    async def _cached(
+        self, request: _Request, read: Callable[[Any], T], keep_s: float = _SUBJECTS_CACHED_S
+    ) -> T:
         """The request outlives a cancelled caller: a consumer that polls with a timeout shorter
         than the registry's latency still gets its schema.
         """
+        now = asyncio.get_running_loop().time
 
         async def remember() -> T:
-            try:
-                result = await self._fetch(request, read)
-                self._results[request] = result
-                return result
-            finally:
-                del self._pending[request]
+            result = await self._fetch(request, read)
+            self._results[request] = now() + keep_s, result
+            return result
 
-        if request in self._results:
-            return cast("T", self._results[request])
+        if (known := self._results.get(request)) is not None and now() < known[0]:
+            return cast("T", known[1])
         if request not in self._pending:
             self._pending[request] = self._lifetime.spawn(remember(), "registry")
+            self._pending[request].add_done_callback(lambda _: self._pending.pop(request))
         return cast("T", await shared_result(self._pending[request]))
 
     async def _fetch(self, request: _Request, read: Callable[[Any], T]) -> T:
@@ -157,6 +197,25 @@ class SchemaRegistry:
             method, path, _ = request
             text = f"schema registry: {method} {path}: unexpected response ({error!r})"
             raise SchemaRegistryError(text) from error
+
+
+def _read_schema(document: Mapping[str, Any]) -> tuple[Schema, str | None]:
+    _warn_of_rules(document)
+    return Schema.from_json(document), document.get("subject")
+
+
+def _read_version(document: Mapping[str, Any]) -> RegisteredSchema:
+    _warn_of_rules(document)
+    return RegisteredSchema.from_json(document)
+
+
+def _warn_of_rules(document: Mapping[str, Any]) -> None:
+    """Confluent's serializers run these on each record, for instance to encrypt its fields."""
+    rule_set = document.get("ruleSet") or {}
+    rules = [*(rule_set.get("domainRules") or ()), *(rule_set.get("encodingRules") or ())]
+    if names := [each.get("name") for each in rules if not each.get("disabled")]:
+        subject = document.get("subject") or "a schema"
+        logger.warning("%s has data contract rules, which are not applied: %s", subject, names)
 
 
 def _subject_path(subject: str) -> str:

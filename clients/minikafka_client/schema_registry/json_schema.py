@@ -1,74 +1,132 @@
 """JSON Schema with a schema registry, compatible with Confluent's serializers."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import urljoin
 
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
+from minikafka_client.schema_registry.json_dialect import adapted
 from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer, T
-from minikafka_client.schema_registry.schemas import (
-    Schema,
-)
-from minikafka_client.schema_registry.writing import (
-    DocumentSerializer,
-)
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema
+from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
+from minikafka_client.schema_registry.writing import DocumentSerializer
 from minikafka_client.serializers import serialize_json
 
 with requires_extra("json-schema"):
-    from jsonschema import Draft7Validator
+    from jsonschema import Draft4Validator, Draft7Validator
     from jsonschema.exceptions import best_match
     from jsonschema.validators import validator_for
     from referencing import Registry, Resource
-    from referencing.jsonschema import DRAFT7
+    from referencing.exceptions import Unresolvable
+    from referencing.jsonschema import specification_with
 
 
 class JsonSchemaSerializer(DocumentSerializer[T]):
-    """Validates a document, or what `to_dict` returns, and writes it as JSON."""
+    """Writes a document, or what `to_dict` returns, as JSON, and validates what it has written."""
 
     _schema_type = "JSON"
 
     def _record_name(self, document: Any) -> str | None:
         return document.get("title") if isinstance(document, dict) else None
 
-    def _compile(self, schema: Schema, references: Mapping[str, Schema]) -> Callable[[Any], bytes]:
-        validated = _validator(schema, references)
-        return lambda document: serialize_json(validated(document))
+    def _check(self, schema: Schema) -> None:
+        if self._validate:
+            root = _document(schema)
+            _draft(root).check_schema(root)
+
+    def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
+        if not self._validate:
+            return serialize_json
+        parse = _validating_parser(writer)
+
+        def encode(document: Any) -> bytes:
+            payload = serialize_json(document)
+            parse(payload)  # as a reader sees it: tuples are arrays, and all keys strings
+            return payload
+
+        return encode
 
 
 class JsonSchemaDeserializer(RegistryDeserializer[T]):
-    """Parses each record and validates it against the schema that it was written with."""
+    """Parses each record and validates it against the schema that it was written with.
+
+    Without `validate` it needs no schema, and does not ask the registry.
+    """
+
+    _schema_type = "JSON"
 
     def __init__(
-        self, registry: SchemaRegistry, *, from_dict: Callable[[Any], T] | None = None
+        self,
+        registry: SchemaRegistry,
+        *,
+        from_dict: Callable[[Any], T] | None = None,
+        validate: bool = True,
+        subject_name_strategy: SubjectNameStrategy = topic_name_strategy,
     ) -> None:
-        super().__init__(registry, from_dict)
+        super().__init__(registry, from_dict, subject_name_strategy)
+        self._without_schema = None if validate else json.loads
 
-    def _compile(self, schema: Schema, references: Mapping[str, Schema]) -> Decode:
-        validated = _validator(schema, references)
-        return lambda payload: validated(json.loads(payload))
+    def _compile(self, writer: ResolvedSchema) -> Decode:
+        return _validating_parser(writer)
 
 
-def _validator(schema: Schema, references: Mapping[str, Schema]) -> Callable[[Any], Any]:
-    """A function that returns a valid document and raises ValueError for any other.
+def _validating_parser(writer: ResolvedSchema) -> Decode:
+    """A function that returns a valid document and raises ValueError for any other."""
+    root = _document(writer.schema)
+    draft = _draft(root)
+    validator = draft(root, registry=_resources(writer, root, draft))
 
-    A `$ref` is resolved among `references` only, never by downloading it.
-    """
-    root = json.loads(schema.text)
-    base = root.get("$id", "") if isinstance(root, dict) else ""
-    resources: Registry[Any] = Registry()
-    for name, each in references.items():
-        resource = Resource.from_contents(json.loads(each.text), DRAFT7)
-        resources = resources.with_resources([(name, resource), (urljoin(base, name), resource)])
-    dialect = validator_for(root, Draft7Validator)
-    dialect.check_schema(root)
-    validator = dialect(root, registry=resources)
-
-    def validated(document: Any) -> Any:
-        error = best_match(validator.iter_errors(document))
+    def parse(payload: bytes) -> Any:
+        document = json.loads(payload)
+        try:
+            error = best_match(validator.iter_errors(document))
+        except Unresolvable as missing:
+            text = f"$ref {missing.ref} is not in the schema or its references; none is downloaded"
+            raise ValueError(text) from None
         if error is not None:
             raise ValueError(f"{error.json_path}: {error.message}")
         return document
 
-    return validated
+    return parse
+
+
+def _document(schema: Schema) -> Any:
+    document = adapted(json.loads(schema.text))
+    if isinstance(document, dict) and "definitions" in document:
+        # Confluent's registry lets `#/$defs/x` stand for `#/definitions/x`.
+        document["$defs"] = document["definitions"] | document.get("$defs", {})
+    return document
+
+
+def _draft(root: Any) -> Any:
+    """The one that `$schema` names, else draft 7 as in Java, unless it is valid only in draft 4."""
+    fits_7, fits_4 = (
+        draft(draft.META_SCHEMA).is_valid for draft in (Draft7Validator, Draft4Validator)
+    )
+    unnamed = Draft7Validator if fits_7(root) or not fits_4(root) else Draft4Validator
+    return validator_for(root, unnamed)
+
+
+def _resources(writer: ResolvedSchema, root: Any, draft: Any) -> Registry[Any]:
+    """The references under each URI that a `$ref` can give them: a name is relative to the name and
+    to the `$id` of the schema that has it. A registry without `retrieve` downloads nothing.
+    """
+    specification = specification_with(draft.META_SCHEMA["$schema"])
+    resources = {
+        name: Resource.from_contents(_document(each), specification)
+        for name, each in writer.references.items()
+    }
+    uris = {name: {name} for name in resources}
+    referrers = [  # each before those that it refers to
+        ({""}, writer.schema, specification.create_resource(root)),
+        *((uris[name], writer.references[name], resources[name]) for name in reversed(resources)),
+    ]
+    for own, schema, resource in referrers:
+        own |= {urljoin(uri, resource.id() or "") for uri in own}
+        for name, _, _ in schema.references:
+            uris[name] |= {urljoin(base, name) for base in own}
+    registry: Registry[Any] = Registry()
+    aliases = [(uri, resources[name]) for name in resources for uri in uris[name]]
+    return registry.with_resources([*aliases, *resources.items()]).crawl()

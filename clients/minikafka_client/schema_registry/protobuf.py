@@ -1,55 +1,90 @@
-"""Protobuf with a schema registry, compatible with Confluent's serializers.
+"""Protobuf with a schema registry, compatible with Confluent's serializers."""
 
-A schema is a whole `.proto` file, so the payload starts with the path to its message type in that
-file: a count and that many indexes, all zigzag varints. A lone 0 stands for the first message.
-"""
-
+import logging
 from base64 import b64encode
-from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar, Unpack
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Any, Final, TypeVar, Unpack
 
-from minikafka.records.varint import read_varint, varint
 from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
 from minikafka_client.schema_registry.client import SchemaRegistry
-from minikafka_client.schema_registry.schemas import (
-    Schema,
-    SchemaReference,
+from minikafka_client.schema_registry.message_indexes import (
+    Indexes,
+    Outline,
+    compiled_outline,
+    outline,
+    read_indexes,
+    write_indexes,
 )
-from minikafka_client.schema_registry.wire_format import prefix, unframe
-from minikafka_client.schema_registry.writing import (
-    Registration,
-    SerializerOptions,
+from minikafka_client.schema_registry.reading import Decode, RegistryDeserializer
+from minikafka_client.schema_registry.schemas import ResolvedSchema, Schema, SchemaReference
+from minikafka_client.schema_registry.subjects import (
+    SubjectNameStrategy,
+    qualified,
+    topic_name_strategy,
 )
+from minikafka_client.schema_registry.wire_format import FramedDeserializer, prefix, unframe
+from minikafka_client.schema_registry.writing import Registration, SerializerOptions, WriterSchema
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
 
 with requires_extra("protobuf"):
-    from google.protobuf.descriptor_pb2 import FileDescriptorProto
-    from google.protobuf.message import Message
+    from google.protobuf.message import DecodeError, Message
+    from google.protobuf.message_factory import GetMessageClass
+    from google.protobuf.unknown_fields import UnknownFieldSet
 
 M = TypeVar("M", bound=Message)
 
-_BUILT_IN_FILES: Final = ("google/protobuf/", "google/type/", "confluent/")
-"""Imports that registries know without a reference."""
+logger = logging.getLogger("minikafka_client")
+
+_BUILT_IN_FILES: Final = frozenset(
+    f"{folder}/{name}.proto"
+    for folder, names in {
+        "confluent": "meta type/decimal type/variant",
+        "google/protobuf": "any api descriptor duration empty field_mask source_context struct "
+        "timestamp type wrappers",
+        "google/type": "calendar_period color date datetime dayofweek decimal expr fraction "
+        "interval latlng money month phone_number postal_address quaternion timeofday",
+    }.items()
+    for name in names.split()
+)
+"""The imports that Confluent's registry knows without a reference."""
 
 
 class ProtobufSerializer(Serializer[M]):
-    """Writes messages of one generated class. Imported files become subjects of their own."""
+    """Writes messages of one generated class.
+
+    Imported files become subjects of their own, which `reference_subject_name_strategy` names
+    after their paths.
+    """
 
     def __init__(
-        self, registry: SchemaRegistry, message_type: type[M], **options: Unpack[SerializerOptions]
+        self,
+        registry: SchemaRegistry,
+        message_type: type[M],
+        *,
+        reference_subject_name_strategy: Callable[[str], str] = str,
+        **options: Unpack[SerializerOptions],
     ) -> None:
-        self._registration = Registration(registry, options)
+        self._registration = Registration(registry, "PROTOBUF", options)
         self._message_type = _checked(message_type)
+        self._subject_of_import = reference_subject_name_strategy
 
     async def bind(self, context: SerializationContext) -> Callable[[M], bytes]:
-        """Find the schema id for the topic. Raises SchemaRegistryError."""
+        """Find the schema id for the topic. Raises SchemaRegistryError, ConfigError."""
         registration, message_type = self._registration, self._message_type
         descriptor = message_type.DESCRIPTOR
         subject = registration.subject_of(context, descriptor.full_name)
-        schema = None if registration.uses_latest else await self._schema_of(descriptor.file)
-        schema_id, _ = await registration.writer_schema(subject, schema)
-        head = prefix(schema_id) + _message_indexes(descriptor)
+        own = (
+            None
+            if registration.uses_latest
+            else await self._schema_of(descriptor.file, subject, {})
+        )
+        writer = await registration.writer_schema(subject, own)
+        indexes = {name: each for each, name in (await self._outline(writer)).names.items()}
+        if (name := _name_in_file(message_type)) not in indexes:
+            raise ConfigError(f"schema {writer.schema_id} of {subject} has no message {name}")
+        head = prefix(writer.schema_id) + write_indexes(indexes[name])
 
         def serialize(message: M) -> bytes:
             if not isinstance(message, message_type):
@@ -58,30 +93,120 @@ class ProtobufSerializer(Serializer[M]):
 
         return serialize
 
-    async def _schema_of(self, file: Any) -> Schema:
-        references = []
-        for imported in file.dependencies:
-            name = imported.name
-            if not name.startswith(_BUILT_IN_FILES):
-                version = await self._registration.version_of(name, await self._schema_of(imported))
-                references.append(SchemaReference(name, name, version))
+    async def _schema_of(
+        self, file: Any, subject: str, known: dict[str, SchemaReference]
+    ) -> Schema:
+        """`known` are the imports that have been registered or looked up."""
+        imports = [each for each in file.dependencies if each.name not in _BUILT_IN_FILES]
+        for each in imports:
+            if each.name not in known:
+                target = self._subject_of_import(each.name)
+                in_context = qualified(target, subject)
+                schema = await self._schema_of(each, in_context, known)
+                version = await self._registration.version_of(in_context, schema)
+                known[each.name] = SchemaReference(each.name, target, version)
+        references = [known[each.name] for each in imports]
         return Schema(b64encode(file.serialized_pb).decode(), "PROTOBUF", references)
 
+    async def _outline(self, writer: WriterSchema) -> Outline:
+        registration = self._registration
+        if not registration.uses_latest and "." not in _name_in_file(self._message_type):
+            return outline(ResolvedSchema(writer.schema, {}))  # maps shift only nested types
+        registry = registration.registry
+        ask = partial(registry.resolve, writer.schema_id, writer.subject)
+        stored = await registry.lag.wait_out(ask)
+        # Normalizing drops the maps' types, but a registry may hand the descriptor back as it came.
+        is_normalized = registration.normalizes and not registration.uses_latest
+        return outline(stored, counts_maps=not is_normalized)
 
-class ProtobufDeserializer(Generic[M]):
-    """Reads messages into one generated class. Protobuf needs no writer's schema for that."""
 
-    def __init__(self, message_type: type[M]) -> None:
-        self._message_type = _checked(message_type)
+class ProtobufDeserializer(FramedDeserializer[M]):
+    """Reads messages into a generated class, or with `registry` into one of several.
+
+    Protobuf parses nearly any message as any type, and only the registry can tell which one was
+    written. Without it the class's own file has to serve, which may be of another version: a
+    record that names another of its types is refused if it also fits that type better.
+    """
+
+    def __init__(
+        self,
+        message_type: type[M] | Sequence[type[M]],
+        *,
+        registry: SchemaRegistry | None = None,
+        validate: bool = True,
+        subject_name_strategy: SubjectNameStrategy = topic_name_strategy,
+    ) -> None:
+        given = message_type if isinstance(message_type, Sequence) else [message_type]
+        types = [_checked(each) for each in given]
+        self._by_name: _ByRegisteredName[M] | None = None
+        if registry is not None and validate and types:
+            self._by_name = _ByRegisteredName(registry, types, subject_name_strategy)
+        elif len(types) != 1:
+            raise ConfigError("pass one message type, or several with a registry and validate=True")
+        self._message_type = types[0]
+        own = compiled_outline(types[0].DESCRIPTOR.file.serialized_pb, counts_maps=False)
+        name = _name_in_file(types[0])
+        self._other_names = {
+            key: own.full_name(key) for key, each in own.names.items() if validate and each != name
+        }
+        self._warned: set[Indexes] = set()
+
+    async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
+        """With a registry, fetch the schemas that are new. Raises SchemaRegistryError."""
+        if self._by_name is not None:
+            await self._by_name.prepare(payloads, context)
+
+    def deserialize(self, data: bytes, context: SerializationContext) -> M:
+        """Decode a payload that `prepare` has seen."""
+        return self(data) if self._by_name is None else self._by_name.deserialize(data, context)
 
     def __call__(self, data: bytes) -> M:
-        _, payload = unframe(data)
-        count, position = read_varint(payload, 0)
-        if not 0 <= count < len(payload):
-            raise ValueError(f"{count} message indexes: not written by a Protobuf serializer")
-        for _ in range(count):
-            _, position = read_varint(payload, position)
-        return self._message_type.FromString(payload[position:])
+        """Decode a payload without a registry. Raises ValueError, DecodeError."""
+        if self._by_name is not None:
+            raise ConfigError("with a registry, call prepare and deserialize")
+        indexes, encoded = read_indexes(unframe(data)[1])
+        message = self._message_type.FromString(encoded)
+        if indexes in self._other_names:
+            self._doubt(message, encoded, indexes)
+        return message
+
+    def _doubt(self, message: M, encoded: bytes, indexes: Indexes) -> None:
+        name = self._other_names[indexes]
+        text = f"a record read as {message.DESCRIPTOR.full_name} names the type {name}"
+        other: Any = message.DESCRIPTOR.file.pool.FindMessageTypeByName(name)
+        if len(UnknownFieldSet(message)) and _fits(GetMessageClass(other), encoded):
+            raise ValueError(f"{text}, and has its fields")
+        if indexes not in self._warned:
+            self._warned.add(indexes)
+            logger.warning("%s: pass registry= to have the type checked", text)
+
+
+class _ByRegisteredName(RegistryDeserializer[M]):
+    """Takes the class that the indexes name in the writer's file."""
+
+    _schema_type = "PROTOBUF"
+
+    def __init__(
+        self, registry: SchemaRegistry, types: list[type[M]], strategy: SubjectNameStrategy
+    ) -> None:
+        super().__init__(registry, None, strategy)
+        self._types = {each.DESCRIPTOR.full_name: each for each in types}
+
+    def _compile(self, writer: ResolvedSchema) -> Decode:
+        # Indexes that name a map's type were counted without them, by a writer that normalizes.
+        file, normalized = outline(writer), outline(writer, counts_maps=False)
+        names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
+        declared = set(normalized.names.values())
+        names |= {key: file.full_name(key) for key, name in file.names.items() if name in declared}
+
+        def decode(payload: bytes) -> M:
+            indexes, encoded = read_indexes(payload)
+            name = names.get(indexes, f"message {list(indexes)}, which its schema does not have")
+            if name not in self._types:
+                raise ValueError(f"expected {' or '.join(self._types)}, not {name}")
+            return self._types[name].FromString(encoded)
+
+        return decode
 
 
 def _checked(message_type: type[M]) -> type[M]:
@@ -90,10 +215,13 @@ def _checked(message_type: type[M]) -> type[M]:
     return message_type
 
 
-def _message_indexes(descriptor: Any) -> bytes:
-    file = FileDescriptorProto.FromString(descriptor.file.serialized_pb)
-    siblings, indexes = file.message_type, []
-    for name in descriptor.full_name.removeprefix(f"{file.package}.").split("."):
-        indexes.append([each.name for each in siblings].index(name))
-        siblings = siblings[indexes[-1]].nested_type
-    return b"\0" if indexes == [0] else b"".join(map(varint, (len(indexes), *indexes)))
+def _name_in_file(message_type: type[Message]) -> str:
+    descriptor = message_type.DESCRIPTOR
+    return str(descriptor.full_name).removeprefix(f"{descriptor.file.package}.")
+
+
+def _fits(message_type: type[Message], encoded: bytes) -> bool:
+    try:
+        return not len(UnknownFieldSet(message_type.FromString(encoded)))
+    except DecodeError:
+        return False

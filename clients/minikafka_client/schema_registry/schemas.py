@@ -42,7 +42,7 @@ class Schema(NamedTuple):
 
 
 class RegisteredSchema(NamedTuple):
-    """A version of a subject. Records carry the `schema_id`, which is global."""
+    """A version of a subject. Records carry the `schema_id`, which is unique in its context."""
 
     subject: str
     version: int
@@ -54,6 +54,13 @@ class RegisteredSchema(NamedTuple):
         """Read a response."""
         schema = Schema.from_json(document)
         return cls(document["subject"], document["version"], document["id"], schema)
+
+
+class ResolvedSchema(NamedTuple):
+    """A schema with all that it refers to, by reference name, each after those that it needs."""
+
+    schema: Schema
+    references: Mapping[str, Schema]
 
 
 SchemaSource: TypeAlias = Schema | str | Mapping[str, Any] | list[Any]

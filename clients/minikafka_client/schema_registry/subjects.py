@@ -1,5 +1,10 @@
-"""Confluent's three strategies for the subject under which a schema is registered."""
+"""Confluent's three strategies for the subject under which a schema is registered, and contexts.
 
+A context is a registry within the registry, with schema ids of its own. A subject outside the
+default one is written `:.context:subject`.
+"""
+
+import re
 from collections.abc import Callable
 from typing import TypeAlias
 
@@ -25,3 +30,14 @@ def record_name_strategy(context: SerializationContext, record_name: str | None)
 def topic_record_name_strategy(context: SerializationContext, record_name: str | None) -> str:
     """`orders-shop.Order`: several types for each topic."""
     return f"{context.topic}-{record_name_strategy(context, record_name)}"
+
+
+def context_of(subject: str | None) -> str:
+    """The prefix `:.context:` of a subject; empty for the default context."""
+    found = re.match(r":\.[^:]+:", subject or "")
+    return found[0] if found else ""
+
+
+def qualified(subject: str, referrer: str | None) -> str:
+    """A referenced subject, which lies in its referrer's context unless it names another."""
+    return subject if context_of(subject) else context_of(referrer) + subject.removeprefix(":.:")

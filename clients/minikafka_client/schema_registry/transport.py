@@ -31,10 +31,11 @@ _MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 _RESPONSE_MAX_BYTES: Final = 32 << 20
 _RETRIABLE_STATUSES: Final = (408, 429, 500, 502, 503, 504)
 _UNAUTHORIZED: Final = 401
+_NOT_FOUND: Final = 404
 
 
 class Transport:
-    """Sends each request to the address that answered last, then to the others in turn."""
+    """Sends each request to the address that had the last answer, then to the others in turn."""
 
     def __init__(
         self,
@@ -64,6 +65,11 @@ class Transport:
         self._timeout_s = timeout_s
         self._preferred = 0
 
+    @property
+    def address_count(self) -> int:
+        """How many URLs there are."""
+        return len(self._urls)
+
     async def request(self, method: str, path: str, body: str | None = None) -> Any:
         """The parsed JSON of the response. Raises SchemaRegistryError within the timeout."""
         failures: dict[int, SchemaRegistryError] = {}
@@ -86,6 +92,8 @@ class Transport:
             try:
                 document = await self._attempt(self._urls[index], method, path, body)
             except SchemaRegistryError as error:
+                if error.status == _NOT_FOUND:
+                    self._preferred = index + 1  # the next node may be further ahead
                 if not error.retriable:
                     raise
                 if index not in failures:

@@ -2,14 +2,26 @@
 
 import json
 from abc import abstractmethod
-from collections.abc import Callable, Mapping
-from typing import Any, ClassVar, TypedDict, Unpack
+from collections.abc import Callable
+from functools import partial
+from typing import Any, ClassVar, NamedTuple, TypedDict, Unpack
 
 from minikafka_client.errors import ConfigError, SchemaRegistryError, UnknownOption
 from minikafka_client.schema_registry.client import SchemaRegistry
 from minikafka_client.schema_registry.reading import T
-from minikafka_client.schema_registry.schemas import Schema, SchemaSource, SchemaType, as_schema
-from minikafka_client.schema_registry.subjects import SubjectNameStrategy, topic_name_strategy
+from minikafka_client.schema_registry.schemas import (
+    RegisteredSchema,
+    ResolvedSchema,
+    Schema,
+    SchemaSource,
+    SchemaType,
+    as_schema,
+)
+from minikafka_client.schema_registry.subjects import (
+    SubjectNameStrategy,
+    qualified,
+    topic_name_strategy,
+)
 from minikafka_client.schema_registry.wire_format import prefix
 from minikafka_client.serialization.interfaces import SerializationContext, Serializer
 
@@ -23,10 +35,20 @@ class SerializerOptions(TypedDict, total=False):
     subject_name_strategy: SubjectNameStrategy
 
 
+class WriterSchema(NamedTuple):
+    """A schema to write with. `subject` has the context in which the registry found it."""
+
+    schema_id: int
+    schema: Schema
+    subject: str
+
+
 class Registration:
     """Registers a serializer's schema, looks it up, or takes the subject's latest version."""
 
-    def __init__(self, registry: SchemaRegistry, options: SerializerOptions) -> None:
+    def __init__(
+        self, registry: SchemaRegistry, schema_type: SchemaType, options: SerializerOptions
+    ) -> None:
         known = SerializerOptions.__annotations__
         if unknown := sorted(options.keys() - known.keys()):
             raise UnknownOption(f"{unknown[0]} is not one of the options {', '.join(known)}")
@@ -36,20 +58,24 @@ class Registration:
         self.subject_of = options.get("subject_name_strategy", topic_name_strategy)
         self.uses_latest = options.get("use_latest_version", False)
         self._registers = options.get("auto_register_schemas", not self.uses_latest)
-        self._normalize = options.get("normalize_schemas", False)
+        self._schema_type = schema_type
+        self.normalizes = options.get("normalize_schemas", False)
         if self._registers and self.uses_latest:
             raise ConfigError("use_latest_version and auto_register_schemas exclude each other")
 
-    async def writer_schema(self, subject: str, schema: Schema | None) -> tuple[int, Schema]:
-        """(id, schema) to write with, by default the latest. Raises SchemaRegistryError."""
-        registry, normalize = self.registry, self._normalize
+    async def writer_schema(self, subject: str, schema: Schema | None) -> WriterSchema:
+        """What to write with, by default the latest. Raises SchemaRegistryError, ConfigError."""
+        registry, normalize = self.registry, self.normalizes
         if self.uses_latest or schema is None:
-            latest = await registry.get_version(subject)
-            return latest.schema_id, latest.schema
+            latest = await registry.lag.wait_out(partial(registry.get_version, subject))
+            if (kind := latest.schema.schema_type) != self._schema_type:
+                raise ConfigError(f"the latest of {subject} is {kind}, not {self._schema_type}")
+            return WriterSchema(latest.schema_id, latest.schema, qualified(latest.subject, subject))
         if self._registers:
-            return await registry.register(subject, schema, normalize=normalize), schema
+            schema_id = await registry.register(subject, schema, normalize=normalize)
+            return WriterSchema(schema_id, schema, subject)
         try:
-            return (await registry.lookup(subject, schema, normalize=normalize)).schema_id, schema
+            found = await self._lookup(subject, schema)
         except SchemaRegistryError as error:
             if error.status != 404:
                 raise
@@ -57,11 +83,16 @@ class Registration:
                 f"{error} (auto_register_schemas is off: register the schema for {subject} first)"
             )
             raise SchemaRegistryError(text, error.status, error.error_code) from None
+        return WriterSchema(found.schema_id, schema, qualified(found.subject, subject))
 
     async def version_of(self, subject: str, schema: Schema) -> int:
         """The version of a schema that another one refers to, registered first if allowed."""
         await self.writer_schema(subject, schema)
-        return (await self.registry.lookup(subject, schema, normalize=self._normalize)).version
+        return (await self._lookup(subject, schema)).version
+
+    async def _lookup(self, subject: str, schema: Schema) -> RegisteredSchema:
+        ask = partial(self.registry.lookup, subject, schema, normalize=self.normalizes)
+        return await self.registry.lag.wait_out(ask)
 
 
 class DocumentSerializer(Serializer[T]):
@@ -75,17 +106,19 @@ class DocumentSerializer(Serializer[T]):
         schema: SchemaSource | None = None,
         *,
         to_dict: Callable[[T], Any] | None = None,
+        validate: bool = True,
         **options: Unpack[SerializerOptions],
     ) -> None:
         """`schema` may be left out with `use_latest_version`. Raises ConfigError."""
-        self._registration = Registration(registry, options)
+        self._registration = Registration(registry, self._schema_type, options)
+        self._validate = validate
         self._to_dict = to_dict
         self._schema = None if schema is None else as_schema(schema, self._schema_type)
         if self._schema is None and not self._registration.uses_latest:
             raise ConfigError("pass a schema, or use_latest_version=True")
         if self._schema is not None and not self._schema.references:
             try:
-                self._compile(self._schema, {})
+                self._check(self._schema)
             except Exception as error:
                 raise ConfigError(f"the schema is not valid: {error!r}") from error
 
@@ -94,15 +127,21 @@ class DocumentSerializer(Serializer[T]):
         registration, to_dict = self._registration, self._to_dict
         name = None if self._schema is None else self._record_name(json.loads(self._schema.text))
         subject = registration.subject_of(context, name)
-        schema_id, schema = await registration.writer_schema(subject, self._schema)
-        encode = self._compile(schema, await registration.registry.resolve_references(schema))
+        schema_id, schema, found_under = await registration.writer_schema(subject, self._schema)
+        registry = registration.registry
+        resolve = partial(registry.resolve_references, schema, found_under)
+        encode = self._compile(ResolvedSchema(schema, await registry.lag.wait_out(resolve)))
         head = prefix(schema_id)
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
+
+    def _check(self, schema: Schema) -> None:
+        """Raises if a schema without references, given by the caller, is not valid."""
+        self._compile(ResolvedSchema(schema, {}))
 
     @abstractmethod
     def _record_name(self, document: Any) -> str | None:
         """The name of the type that a parsed schema describes."""
 
     @abstractmethod
-    def _compile(self, schema: Schema, references: Mapping[str, Schema]) -> Callable[[Any], bytes]:
+    def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
         """The encoder for this schema."""

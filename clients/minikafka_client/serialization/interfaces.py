@@ -62,6 +62,17 @@ class Deserializer(ABC, Generic[T_co]):
         Raise only for failures that are not a payload's fault: the batch is then not consumed.
         """
 
+    def with_headers(
+        self,
+        data: bytes,
+        headers: Sequence[tuple[str, bytes | None]],
+        context: SerializationContext,
+    ) -> bytes:
+        """The payload that `prepare` and `deserialize` get of a record with headers; by default
+        `data` itself. A format that keeps a part in a header adds it here. This must not raise.
+        """
+        return data
+
     @abstractmethod
     def deserialize(self, data: bytes, context: SerializationContext) -> T_co:
         """Convert one key or value. An exception affects that record alone."""

@@ -128,11 +128,9 @@ class RecordDeserializer:
         """Look up what these records need. If it raises, they must not count as consumed."""
         records = list(records)
         if isinstance(self._key, Deserializer):
-            keys = [each.key for each in records if each.key is not None]
-            await self._key.prepare(keys, SerializationContext(topic, "key"))
+            await _prepare(self._key, records, SerializationContext(topic, "key"))
         if isinstance(self._value, Deserializer):
-            values = [each.value for each in records if each.value is not None]
-            await self._value.prepare(values, SerializationContext(topic, "value"))
+            await _prepare(self._value, records, SerializationContext(topic, "value"))
 
     def deserialize(self, record: RawRecord) -> tuple[Any, Any]:
         """(key, value). Raises DeserializationError."""
@@ -148,7 +146,10 @@ class RecordDeserializer:
             return data
         try:
             if self.needs_preparation and isinstance(deserializer, Deserializer):
-                return deserializer.deserialize(data, SerializationContext(record.topic, field))
+                context = SerializationContext(record.topic, field)
+                if record.headers:
+                    data = deserializer.with_headers(data, record.headers, context)
+                return deserializer.deserialize(data, context)
             return deserializer(data)
         except Exception as error:
             raise DeserializationError(record, field, _describe(error)) from error
@@ -177,6 +178,17 @@ async def _bind(serializer: SerializerLike[Any] | None, context: SerializationCo
         raise SerializationError(
             f"{context.topic}: cannot set up the {context.field} serializer: {_describe(error)}"
         ) from error
+
+
+async def _prepare(
+    deserializer: Deserializer[Any], records: list[RawRecord], context: SerializationContext
+) -> None:
+    payloads = [
+        deserializer.with_headers(data, each.headers, context) if each.headers else data
+        for each in records
+        if (data := getattr(each, context.field)) is not None
+    ]
+    await deserializer.prepare(payloads, context)
 
 
 def _serialize(function: _Function, data: Any, topic: str, field: _Field) -> bytes | None:

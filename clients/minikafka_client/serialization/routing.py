@@ -1,6 +1,6 @@
 """Chooses among several serializers, for a client that handles more than one kind of record."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from minikafka_client.errors import ConfigError
@@ -55,6 +55,18 @@ class DeserializerByTopic(Deserializer[Any]):
             raise ConfigError(f"no {context.field} deserializer for topic {context.topic}")
         if isinstance(chosen, Deserializer):
             await chosen.prepare(payloads, context)
+
+    def with_headers(
+        self,
+        data: bytes,
+        headers: Sequence[tuple[str, bytes | None]],
+        context: SerializationContext,
+    ) -> bytes:
+        """What the topic's deserializer makes of them."""
+        chosen = self._deserializers.get(context.topic)
+        if isinstance(chosen, Deserializer):
+            return chosen.with_headers(data, headers, context)
+        return data
 
     def deserialize(self, data: bytes, context: SerializationContext) -> Any:
         """What the topic's deserializer returns."""

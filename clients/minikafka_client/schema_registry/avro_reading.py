@@ -1,0 +1,196 @@
+"""Resolves a writer's Avro type to a reader's (Avro 1.12, "Schema Resolution"), once for a pair.
+
+The result is a schema with the writer's encoding, by which fastavro reads, and with conversions
+that it calls as logical types. Its own resolution takes the first branch of a union that is
+possible, where Java takes the same type first: a long becomes a double, and `v2.Event` a
+`v1.Event`. It also leaves the defaults of logical types unconverted.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final
+
+from minikafka_client.extras import requires_extra
+from minikafka_client.schema_registry.avro_logical import Convert, from_underlying
+from minikafka_client.schema_registry.avro_types import (
+    NAMED,
+    PRIMITIVES,
+    AvroType,
+    Field,
+    full_name,
+)
+from minikafka_client.schema_registry.reading import refusal
+
+with requires_extra("avro"):
+    from fastavro.read import LOGICAL_READERS
+
+_PROMOTIONS: Final[Mapping[tuple[str, str], Convert | None]] = {
+    ("int", "long"): None,
+    ("int", "float"): float,
+    ("int", "double"): float,
+    ("long", "float"): float,
+    ("long", "double"): float,
+    ("float", "double"): None,
+    ("string", "bytes"): str.encode,
+    ("bytes", "string"): bytes.decode,
+}
+_KINDS: Final = (*PRIMITIVES, *NAMED, "array", "map")
+_CONVERTED: Final = "minikafka.converted"
+"""A logical type whose declaration carries its conversion. Only the schemas made here have it."""
+
+
+def _convert(value: Any, declaration: Any, _: object) -> Any:
+    return declaration["convert"](value)
+
+
+LOGICAL_READERS.update({f"{kind}-{_CONVERTED}": _convert for kind in _KINDS})
+
+
+class Resolution:
+    """Makes the schema for one pair, and knows the named types that it has declared in it."""
+
+    def __init__(self, *, return_record_name: bool) -> None:
+        self._return_record_name = return_record_name
+        self._names: dict[tuple[AvroType, AvroType, bool], str] = {}
+
+    def of(self, writer: AvroType, reader: AvroType) -> Any:
+        """What does not match raises ValueError when it is read: a branch may never be."""
+        if writer.kind == "union":
+            return [self.of(branch, reader) for branch in writer.members]
+        matched = _best_match(writer, reader.members if reader.kind == "union" else [reader])
+        if matched is None:
+            reason = f"the writer's {writer.name} does not match the reader's {reader.name}"
+            return _converted({"type": "null"}, refusal(reason))
+        is_tagged = self._is_tagged(reader, matched)
+        node: dict[str, Any] = {"type": writer.kind}
+        if writer.kind in ("record", "fixed"):
+            if name := self._names.get((writer, matched, is_tagged)):
+                return name
+            node["name"] = self._names[writer, matched, is_tagged] = f"T{len(self._names)}"
+        resolve = self._complete(node, writer, matched)
+        tag = (lambda value: (matched.name, value)) if is_tagged else None
+        return _converted(node, resolve, _logical(writer, matched), tag)
+
+    def _is_tagged(self, reader: AvroType, branch: AvroType) -> bool:
+        return self._return_record_name and reader.kind == "union" and branch.kind == "record"
+
+    def _complete(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
+        """Adds what the writer's encoding needs; returns the conversion to the reader's type."""
+        match writer.kind:
+            case "record":
+                return self._record(node, writer, reader)
+            case "enum":
+                node["type"] = "int"
+                return _symbols(writer, reader)
+            case "fixed":
+                node["size"] = writer.attributes["size"]
+            case "array":
+                node["items"] = self.of(writer.members[0], reader.members[0])
+            case "map":
+                node["values"] = self.of(writer.members[0], reader.members[0])
+            case _:
+                return _PROMOTIONS.get((writer.kind, reader.kind))
+        return None
+
+    def _record(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
+        written = [each.name for each in writer.fields]
+        sources = {each.name: each for each in reader.fields if each.name in written}
+        for each in reader.fields:
+            free = (name for name in each.names if name in written and name not in sources)
+            if each.name not in written and (alias := next(free, None)):
+                sources[alias] = each
+        node["fields"] = [
+            {"name": each.name, "type": self.of(each.type, sources.get(each.name, each).type)}
+            for each in writer.fields
+        ]
+        if written == [each.name for each in reader.fields]:
+            return None
+        source_of = {field: name for name, field in sources.items()}
+        plan = [(each.name, source_of.get(each), self._default(each)) for each in reader.fields]
+        return lambda record: {
+            name: default() if source is None else record[source] for name, source, default in plan
+        }
+
+    def _default(self, field: Field) -> Callable[[], Any]:
+        return lambda: self._as_read(field.type, field.default())
+
+    def _as_read(self, of: AvroType, value: Any) -> Any:
+        """A default as if it had been in the record."""
+        match of.kind:
+            case "union":
+                branch = next(each for each in of.members if each.name == value[0])
+                inner = self._as_read(branch, value[1])
+                return (branch.name, inner) if self._is_tagged(of, branch) else inner
+            case "array":
+                value = [self._as_read(of.members[0], each) for each in value]
+            case "map":
+                value = {key: self._as_read(of.members[0], each) for key, each in value.items()}
+            case "record":
+                value = {
+                    each.name: self._as_read(each.type, value[each.name]) for each in of.fields
+                }
+            case _:
+                pass
+        convert = from_underlying(of)
+        return value if convert is None else convert(value)
+
+
+def _best_match(writer: AvroType, candidates: list[AvroType]) -> AvroType | None:
+    """The same type, else one with the writer's name as an alias or without its namespace, else
+    the first to which the writer's can be promoted.
+    """
+    same_kind = [each for each in candidates if each.kind == writer.kind]
+    if writer.kind == "fixed":
+        size = writer.attributes["size"]
+        same_kind = [each for each in same_kind if each.attributes["size"] == size]
+    matches = [each for each in same_kind if each.name == writer.name]
+    if writer.kind in NAMED:
+        matches += [each for each in same_kind if writer.name in _aliases(each)]
+        for each in same_kind:
+            if _unqualified(writer.name) in map(_unqualified, (each.name, *_aliases(each))):
+                matches.append(each)
+    matches += [each for each in candidates if (writer.kind, each.kind) in _PROMOTIONS]
+    return matches[0] if matches else None
+
+
+def _aliases(of: AvroType) -> list[str]:
+    namespace = of.name.rpartition(".")[0]
+    return [full_name({"name": each}, namespace) for each in of.attributes.get("aliases", ())]
+
+
+def _unqualified(name: str) -> str:
+    return name.rpartition(".")[2]
+
+
+def _logical(writer: AvroType, reader: AvroType) -> Convert | None:
+    """The writer's comes first: it tells the unit or scale of what was written."""
+    keeps_its_form = _PROMOTIONS.get((writer.kind, reader.kind)) is None
+    return (from_underlying(writer) if keeps_its_form else None) or from_underlying(reader)
+
+
+def _symbols(writer: AvroType, reader: AvroType) -> Convert:
+    written, known = writer.attributes["symbols"], set(reader.attributes["symbols"])
+    default = reader.attributes.get("default")
+
+    def symbol(index: int) -> Any:
+        if not 0 <= index < len(written):
+            raise ValueError(f"{writer.name} has no symbol {index}")
+        if written[index] not in known and default is None:
+            raise ValueError(f"the reader's {reader.name} has no symbol {written[index]}")
+        return written[index] if written[index] in known else default
+
+    return symbol
+
+
+def _converted(node: dict[str, Any], *conversions: Convert | None) -> Any:
+    steps = [each for each in conversions if each is not None]
+    if not steps:
+        return node if len(node) > 1 else node["type"]
+    convert = steps[0] if len(steps) == 1 else partial(_in_turn, steps)
+    return {**node, "logicalType": _CONVERTED, "convert": convert}
+
+
+def _in_turn(steps: list[Convert], value: Any) -> Any:
+    for step in steps:
+        value = step(value)
+    return value

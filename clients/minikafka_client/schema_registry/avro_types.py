@@ -1,0 +1,153 @@
+"""An Avro schema and its references as one graph of types (Avro 1.12, "Schema Declaration").
+
+This takes what the specification and Java's parser take, which is more than fastavro's does: a
+logical type that is not valid is ignored, and a default is looked at only when it is needed.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from minikafka_client.schema_registry.schemas import ResolvedSchema
+
+PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
+NAMED: Final = ("record", "enum", "fixed")
+
+
+@dataclass(eq=False)
+class AvroType:
+    """A type. Each named one exists once, so a recursive schema is a cycle."""
+
+    kind: str
+    """A primitive's name, or record, enum, fixed, array, map or union."""
+    name: str
+    """The full name, else the kind: what a branch of a union is called."""
+    attributes: Mapping[str, Any] = field(default_factory=dict)
+    """Its declaration in JSON."""
+    members: list[AvroType] = field(default_factory=list)
+    """The branches of a union, or the one type of an array's items or a map's values."""
+    fields: list[Field] = field(default_factory=list)
+
+    @property
+    def logical_type(self) -> str | None:
+        """None if there is none, or for a decimal whose precision or scale cannot be."""
+        name = self.attributes.get("logicalType")
+        if not isinstance(name, str) or (name == "decimal" and not self._is_valid_decimal()):
+            return None
+        return name
+
+    def _is_valid_decimal(self) -> bool:
+        precision, scale = self.attributes.get("precision"), self.attributes.get("scale", 0)
+        if type(precision) is not int or type(scale) is not int:
+            return False
+        bits = 8 * self.attributes["size"] - 1 if self.kind == "fixed" else math.inf
+        return 0 <= scale <= precision and 0 < precision <= bits * math.log10(2)
+
+
+@dataclass(eq=False)
+class Field:
+    """A field of a record."""
+
+    name: str
+    type: AvroType
+    attributes: Mapping[str, Any]
+
+    @property
+    def names(self) -> list[str]:
+        """Its name, then its aliases."""
+        return [self.name, *self.attributes.get("aliases", ())]
+
+    def default(self) -> Any:
+        """The default in underlying types, a union's as (branch name, value).
+
+        Raises ValueError if there is none, or none of the field's type.
+        """
+        if "default" not in self.attributes:
+            raise ValueError(f"no value and no default for {self.name}")
+        return _from_json(self.type, self.attributes["default"])
+
+
+def parse(resolved: ResolvedSchema) -> AvroType:
+    """Raises ValueError, or KeyError and TypeError for a declaration that lacks its form."""
+    named: dict[str, AvroType] = {}
+    for each in resolved.references.values():
+        _parse(json.loads(each.text), "", named, set())
+    return _parse(json.loads(resolved.schema.text), "", named, set())
+
+
+def full_name(declaration: Mapping[str, Any], enclosing_namespace: str) -> str:
+    """The name of a record, enum or fixed with its namespace."""
+    name, namespace = str(declaration["name"]), declaration.get("namespace")
+    namespace = enclosing_namespace if namespace is None else namespace
+    return f"{namespace}.{name}" if namespace and "." not in name else name.removeprefix(".")
+
+
+def _parse(node: Any, namespace: str, named: dict[str, AvroType], declared: set[str]) -> AvroType:
+    """`declared` are the names of this document; references may each repeat a shared type."""
+    if isinstance(node, list):
+        branches = [_parse(each, namespace, named, declared) for each in node]
+        return AvroType("union", "union", members=branches)
+    attributes = node if isinstance(node, dict) else {"type": node}
+    kind = "record" if attributes["type"] == "error" else attributes["type"]
+    if kind in PRIMITIVES:
+        return AvroType(kind, kind, attributes)
+    if kind in ("array", "map") and isinstance(node, dict):
+        inner = _parse(node["items" if kind == "array" else "values"], namespace, named, declared)
+        return AvroType(kind, kind, attributes, [inner])
+    if kind not in NAMED or not isinstance(node, dict):
+        for name in (full_name({"name": kind}, namespace), str(kind)):
+            if name in named:
+                return named[name]
+        raise ValueError(f"unknown type {kind}")
+    name = full_name(attributes, namespace)
+    if name in declared:
+        raise ValueError(f"{name} is declared twice")
+    declared.add(name)
+    parsed = named[name] = AvroType(kind, name, attributes)
+    for each in attributes.get("fields", ()) if kind == "record" else ():
+        inner = _parse(each["type"], name.rpartition(".")[0], named, declared)
+        parsed.fields.append(Field(each["name"], inner, each))
+    return parsed
+
+
+def _from_json(of: AvroType, value: Any) -> Any:
+    match of.kind, value:
+        case "union", _:
+            return _first_branch(of, value)
+        case ("null", None) | ("boolean", bool()) | ("string", str()):
+            return value
+        case "int" | "long", int() if not isinstance(value, bool):
+            return value
+        case "float" | "double", int() | float() | str() if not isinstance(value, bool):
+            return float(value)  # a string is "NaN" or "Infinity"
+        case "enum", str() if value in of.attributes["symbols"]:
+            return value
+        case "bytes" | "fixed", str() if len(value) == of.attributes.get("size", len(value)):
+            return value.encode("latin-1")
+        case "array", list():
+            return [_from_json(of.members[0], each) for each in value]
+        case "map", dict():
+            return {key: _from_json(of.members[0], each) for key, each in value.items()}
+        case "record", dict():
+            return {
+                each.name: _from_json(each.type, value[each.name])
+                if each.name in value
+                else each.default()
+                for each in of.fields
+            }
+        case _:
+            raise ValueError(f"the default {value!r} is no {of.name}")
+
+
+def _first_branch(union: AvroType, value: Any) -> tuple[str, Any]:
+    reasons = []
+    for branch in union.members:
+        try:
+            return branch.name, _from_json(branch, value)
+        except ValueError as error:
+            reasons.append(str(error))
+    raise ValueError("; ".join(reasons))

@@ -1,0 +1,247 @@
+"""Checks a value against an Avro type and chooses the branches of its unions; fastavro writes it.
+
+fastavro's writer alone stores 1.9 as the long 1 and any object as a boolean, its validator refuses
+values that are right, and of a union's branches it takes the first that is possible, even if that
+drops the time of a datetime or the fields of a nested record.
+"""
+
+import array
+import struct
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from numbers import Integral, Real
+from operator import itemgetter
+from typing import Any, Final, TypeAlias
+
+from minikafka_client.schema_registry.avro_logical import to_underlying
+from minikafka_client.schema_registry.avro_types import NAMED, AvroType, Field
+
+Check: TypeAlias = Callable[[Any, list[int]], Any]
+"""Returns the value in underlying types, a union's as (branch name, value), or raises ValueError.
+Adds to the list how a reader's value would differ; a union takes the branch with the least sum."""
+
+_CHANGED: Final = 1
+_LOST: Final = 1 << 20
+_FLOAT: Final = struct.Struct("<f")
+_BYTES: Final = (bytes, bytearray, memoryview)
+
+
+def declaration(of: AvroType, declared: set[str], *, is_bare: bool) -> Any:
+    """The type in JSON for fastavro. A bare one, for checked values, has no logical types."""
+    if of.kind == "union":
+        return [declaration(each, declared, is_bare=is_bare) for each in of.members]
+    if of.name in declared:
+        return of.name
+    kept = {} if is_bare or of.logical_type is None else of.attributes
+    node = {**kept, "type": of.kind}
+    if of.kind in NAMED:
+        declared.add(of.name)
+        node |= {key: of.attributes[key] for key in of.attributes.keys() & {"symbols", "size"}}
+        node |= {"name": of.name, "namespace": ""}
+    if of.kind == "record":
+        node["fields"] = [
+            {"name": each.name, "type": declaration(each.type, declared, is_bare=is_bare)}
+            | {key: each.attributes[key] for key in each.attributes.keys() & {"default"}}
+            for each in of.fields
+        ]
+    for inner in of.members:
+        key = "items" if of.kind == "array" else "values"
+        node[key] = declaration(inner, declared, is_bare=is_bare)
+    return node if len(node) > 1 else of.kind
+
+
+class Checks:
+    """Compiles a check for each type of one schema."""
+
+    def __init__(self) -> None:
+        self._compiled: dict[AvroType, Check] = {}
+
+    def of(self, kind: AvroType) -> Check:
+        """The check for values of this type."""
+        if kind not in self._compiled:
+            # For a record that contains itself, until its check exists.
+            self._compiled[kind] = lambda value, losses: self._compiled[kind](value, losses)
+            self._compiled[kind] = _with_logical_type(kind, self._underlying(kind))
+        return self._compiled[kind]
+
+    def _underlying(self, of: AvroType) -> Check:
+        match of.kind:
+            case "record":
+                return self._record(of)
+            case "union":
+                return self._union(of)
+            case "array":
+                return _array(self.of(of.members[0]))
+            case "map":
+                return _map(self.of(of.members[0]))
+            case "int" | "long":
+                return _integer(of.kind)
+            case "float" | "double":
+                return _floating(of.kind)
+            case "bytes" | "fixed":
+                return _binary(of)
+            case _:
+                return _plain(of)
+
+    def _record(self, of: AvroType) -> Check:
+        fields = [(each, each.name, self.of(each.type)) for each in of.fields]
+        known = {"-type", *(name for each in of.fields for name in each.names)}
+
+        def check(value: Any, losses: list[int]) -> Any:
+            if not isinstance(value, dict | Mapping) or value.get("-type", of.name) != of.name:
+                raise _mismatch(value, of.name)
+            if not known.issuperset(value):
+                losses.append(_LOST * len(value.keys() - known))
+            checked = {}
+            for field, name, check_field in fields:
+                try:
+                    if name in value:
+                        checked[name] = check_field(value[name], losses)
+                    else:
+                        checked[name] = _absent(field, check_field, value, losses)
+                except ValueError as error:
+                    raise ValueError(f"{of.name}.{name}: {error}") from None
+            return checked
+
+        return check
+
+    def _union(self, of: AvroType) -> Check:
+        branches = {each.name: self.of(each) for each in of.members}
+        others = [(name, check) for name, check in branches.items() if name != "null"]
+        others.sort(key=lambda branch: branch[0] == "float")  # Python's floats are doubles
+
+        def check(value: Any, losses: list[int]) -> Any:
+            if value is None and "null" in branches:
+                return "null", None
+            match value:
+                case tuple((str(name), inner)) if name in branches:
+                    return name, branches[name](inner, losses)
+            fitting, reasons = [], []
+            for name, check_branch in others:
+                own: list[int] = []
+                try:
+                    chosen = name, check_branch(value, own)
+                except ValueError as error:
+                    reasons.append(str(error))
+                    continue
+                if not own:
+                    return chosen
+                fitting.append((sum(own), chosen))
+            if not fitting:
+                raise ValueError("; ".join(reasons)) if reasons else _mismatch(value, "null")
+            loss, chosen = min(fitting, key=itemgetter(0))
+            losses.append(loss)
+            return chosen
+
+        return check
+
+
+def _absent(field: Field, check: Check, record: Mapping[str, Any], losses: list[int]) -> Any:
+    """A field that a record does not have under its name: by an alias, the default, or null."""
+    losses.append(_CHANGED)
+    for alias in field.names:
+        if alias in record:
+            return check(record[alias], losses)
+    is_nullable = any(each.kind == "null" for each in (field.type, *field.type.members))
+    if is_nullable and field.type.kind in ("null", "union") and "default" not in field.attributes:
+        return check(None, losses)
+    return field.default()
+
+
+def _with_logical_type(of: AvroType, check_underlying: Check) -> Check:
+    convert, name = to_underlying(of), of.logical_type
+    if convert is None:
+        return check_underlying
+
+    def check(value: Any, losses: list[int]) -> Any:
+        if name == "date" and isinstance(value, datetime | str):
+            losses.append(_CHANGED if isinstance(value, str) else _LOST)
+        return check_underlying(convert(value), losses)
+
+    return check
+
+
+def _array(check_item: Check) -> Check:
+    def check(value: Any, losses: list[int]) -> Any:
+        if isinstance(value, str) or not isinstance(value, list | Sequence | array.array):
+            raise _mismatch(value, "array")
+        if isinstance(value, _BYTES):
+            losses.append(_CHANGED)
+        return [check_item(each, losses) for each in value]
+
+    return check
+
+
+def _map(check_value: Check) -> Check:
+    def check(value: Any, losses: list[int]) -> Any:
+        if not isinstance(value, Mapping) or not all(isinstance(key, str) for key in value):
+            raise _mismatch(value, "map with strings as keys")
+        if "-type" in value:
+            losses.append(_CHANGED)
+        return {key: check_value(each, losses) for key, each in value.items()}
+
+    return check
+
+
+def _integer(kind: str) -> Check:
+    limit = 1 << (31 if kind == "int" else 63)
+
+    def check(value: Any, losses: list[int]) -> Any:
+        if type(value) is not int:
+            if isinstance(value, bool) or not isinstance(value, Integral):
+                raise _mismatch(value, kind)
+            value = int(value)
+        if not -limit <= value < limit:
+            raise ValueError(f"{value} is out of the range of {kind}")
+        return value
+
+    return check
+
+
+def _floating(kind: str) -> Check:
+    def check(value: Any, losses: list[int]) -> Any:
+        if type(value) is not float and (isinstance(value, bool) or not isinstance(value, Real)):
+            raise _mismatch(value, kind)
+        try:
+            stored = float(value)
+            if kind == "float":
+                (stored,) = _FLOAT.unpack(_FLOAT.pack(stored))
+        except OverflowError:
+            raise ValueError(f"{value} is out of the range of {kind}") from None
+        if stored != value:
+            losses.append(_LOST if isinstance(value, int) else _CHANGED)
+        return stored
+
+    return check
+
+
+def _binary(of: AvroType) -> Check:
+    size = of.attributes["size"] if of.kind == "fixed" else None
+
+    def check(value: Any, losses: list[int]) -> Any:
+        if not isinstance(value, _BYTES):
+            raise _mismatch(value, of.name)
+        data = bytes(value)
+        if size is not None and len(data) != size:
+            raise ValueError(f"{of.name} has {size} bytes, not {len(data)}")
+        return data
+
+    return check
+
+
+def _plain(of: AvroType) -> Check:
+    expected = {"null": type(None), "boolean": bool}.get(of.kind, str)
+    symbols = set(of.attributes["symbols"]) if of.kind == "enum" else None
+
+    def check(value: Any, losses: list[int]) -> Any:
+        if not isinstance(value, expected):
+            raise _mismatch(value, of.name)
+        if symbols is not None and value not in symbols:
+            raise ValueError(f"{value!r:.80} is no symbol of {of.name}")
+        return value
+
+    return check
+
+
+def _mismatch(value: object, expected: str) -> ValueError:
+    return ValueError(f"expected {expected}, not {type(value).__name__}")

@@ -1,0 +1,137 @@
+"""Adapts a JSON Schema document to the `jsonschema` package, where that refuses what is valid.
+
+It knows one spelling of each draft's URI, divides floats for `multipleOf` (19.99 is no multiple
+of 0.01 then), and takes patterns for Python's, while they are ECMA 262's.
+"""
+
+import re
+import sys
+import unicodedata
+from fractions import Fraction
+from functools import cache
+from itertools import groupby
+from typing import Any, Final
+
+_DRAFT: Final = re.compile(r"https?://json-schema\.org/(draft-0[3467]|draft/20\d\d-\d\d)/schema#?")
+_DATA_KEYWORDS: Final = ("const", "enum", "default", "examples")
+_KEYWORDS_WITH_NAMES: Final = (
+    "properties",
+    "patternProperties",
+    "definitions",
+    "$defs",
+    "dependencies",
+    "dependentSchemas",
+)
+_TOKEN: Final = re.compile(
+    r"\\[pPu]\{[^}]*\}|\\k<\w+>|\\c[A-Za-z]|\\.|\(\?<(?![=!])|\[\^?\]|.", re.DOTALL
+)
+_CATEGORY_NAMES: Final = {
+    "Letter": "L",
+    "Lowercase_Letter": "Ll",
+    "Uppercase_Letter": "Lu",
+    "Mark": "M",
+    "Number": "N",
+    "Decimal_Number": "Nd",
+    "digit": "Nd",
+    "Punctuation": "P",
+    "Symbol": "S",
+    "Separator": "Z",
+}
+
+
+def adapted(node: Any) -> Any:
+    """A copy of a schema. Raises ValueError for a pattern that cannot be translated."""
+    if isinstance(node, list):
+        return [adapted(each) for each in node]
+    if not isinstance(node, dict):
+        return node
+    return {keyword: _adapted_keyword(keyword, value) for keyword, value in node.items()}
+
+
+def _adapted_keyword(keyword: str, value: Any) -> Any:
+    match keyword, value:
+        case "$schema", str() if found := _DRAFT.fullmatch(value):
+            scheme = "https" if "/" in found[1] else "http"
+            return f"{scheme}://json-schema.org/{found[1]}/schema"
+        case "multipleOf", float():
+            return _DecimalStep(repr(value))
+        case "pattern", str():
+            return _pattern(value)
+        case _, dict() if keyword in _KEYWORDS_WITH_NAMES:
+            name_of = _pattern if keyword == "patternProperties" else str
+            return {name_of(name): adapted(each) for name, each in value.items()}
+    return value if keyword in _DATA_KEYWORDS else adapted(value)
+
+
+class _DecimalStep(Fraction):
+    """A `multipleOf` that divides numbers as they are written. Any but a float is used with `%`."""
+
+    def __rmod__(self, number: Any) -> Any:
+        return Fraction(repr(number)) % Fraction(self)
+
+    def __str__(self) -> str:
+        return repr(float(self))
+
+
+class _Translated(str):
+    """A pattern in Python's syntax, which error messages show as the schema has it."""
+
+    __slots__ = ("original",)
+    original: str
+
+    def __repr__(self) -> str:
+        return repr(self.original)
+
+
+def _pattern(original: str) -> str:
+    parts, is_in_class = [], False
+    for token in _TOKEN.findall(original):
+        parts.append(_translated(token, is_in_class=is_in_class))
+        is_in_class = token not in ("]", "[]", "[^]") if is_in_class else token == "["
+    pattern = _Translated("".join(parts))
+    pattern.original = original
+    try:
+        re.compile(pattern)
+    except re.error as error:
+        raise ValueError(f"pattern {original!r}: {error}; see validate=False") from None
+    return pattern
+
+
+def _translated(token: str, *, is_in_class: bool) -> str:
+    if token.startswith((r"\p{", r"\P{")):
+        ranges = _category(token[3:-1].rpartition("=")[2], is_negated=token[1] == "P")
+        if not ranges:
+            return token
+        return ranges if is_in_class else f"[{ranges}]"
+    if token.startswith(r"\u{"):
+        return re.escape(chr(int(token[3:-1], 16)))
+    if token.startswith(r"\c"):
+        return re.escape(chr(ord(token[-1]) % 32))
+    if is_in_class:
+        # Python reserves these for set operations, and warns of them.
+        return f"\\{token}" if token[0] in "[&|~" else token
+    if token.startswith(r"\k<"):
+        return f"(?P={token[3:-1]})"
+    return {"(?<": "(?P<", "[^]": r"[\s\S]", "[]": "(?!)", r"\z": r"\Z"}.get(token, token)
+
+
+@cache
+def _category(name: str, *, is_negated: bool) -> str:
+    """The ranges of a general category of Unicode, as in a class; empty for any other property."""
+    prefix = _CATEGORY_NAMES.get(name, name)
+    runs = [run for run in _category_runs() if run[0].startswith(prefix) != is_negated]
+    if len(runs) == len(_category_runs()):
+        return ""
+    return "".join(rf"\U{first:08x}-\U{last:08x}" for _, first, last in runs)
+
+
+@cache
+def _category_runs() -> list[tuple[str, int, int]]:
+    """(category, first code point, last) over all of Unicode."""
+    runs, first = [], 0
+    categories = map(unicodedata.category, map(chr, range(sys.maxunicode + 1)))
+    for category, members in groupby(categories):
+        size = len(list(members))
+        runs.append((category, first, first + size - 1))
+        first += size
+    return runs
