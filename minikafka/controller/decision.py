@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from minikafka.metadata.record_types import MetadataRecord
+    from minikafka.quotas.mutations import MutationQuota
 
 ResponseT = TypeVar("ResponseT", covariant=True)
 
@@ -21,6 +22,12 @@ class ControllerRequestContext(NamedTuple):
     version: int
     now_ms: int
     caller: Caller = THIS_NODE
+    mutation_quota: MutationQuota | None = None
+
+    def charge(self, partition_count: int) -> None:
+        """A topic is about to gain or lose so many partitions (KIP-599). Raises KafkaError 89."""
+        if self.mutation_quota is not None:
+            self.mutation_quota.charge(partition_count)
 
 
 class Decision(decision.Decision["Sequence[MetadataRecord]", ResponseT]):

@@ -53,6 +53,7 @@ def create_partitions(
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
             context.caller.require(Right.ALTER_TOPIC, name)
             added = _more_partitions(state, wanted[0], RECORDS_PER_REQUEST - len(records))
+            context.charge(len(added))
         except KafkaError as error:
             result.error_code = error.code
             if error.code not in _WITHOUT_MESSAGE:

@@ -77,7 +77,7 @@ def create_topics(
             refused.append(_refusal(asked.name, denial))
     try:
         _check_partition_count(state, allowed)
-        records, results = _new_topics(state, allowed)
+        records, results = _new_topics(state, allowed, context)
     except KafkaError as error:
         records, results = [], [_refusal(asked.name, error) for asked in allowed]
     results = [_as_shown_to(context.caller, result) for result in results]
@@ -119,7 +119,7 @@ def _check_partition_count(state: ControllerState, topics: list[CreatableTopic])
 
 
 def _new_topics(
-    state: ControllerState, topics: list[CreatableTopic]
+    state: ControllerState, topics: list[CreatableTopic], context: ControllerRequestContext
 ) -> tuple[list[MetadataRecord], list[CreatableTopicResult]]:
     """Each topic fails by itself, unless there are too many records: then KafkaError for all."""
     records: list[MetadataRecord] = []
@@ -129,6 +129,7 @@ def _new_topics(
     for asked in topics:
         try:
             partitions = _new_topic(state, asked)
+            context.charge(len(partitions))
         except KafkaError as error:
             results.append(_refusal(asked.name, error))
         else:
@@ -292,6 +293,7 @@ def delete_topics(
         try:
             _check_naming(state_asked, times[name, topic_id])
             topic = _topic_to_delete(state, context.caller, result)
+            context.charge(len(topic.partitions))
         except KafkaError as error:
             result.error_code = error.code
             result.error_message = error.message

@@ -17,6 +17,10 @@ from minikafka.controller.commands import COMMANDS, require_rights, timeout_ms
 from minikafka.controller.decision import ControllerRequestContext
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.storage import StorageError, read_bootstrap
+from minikafka.quotas.lookup import CONTROLLER_MUTATION_RATE
+from minikafka.quotas.meters import Meters
+from minikafka.quotas.mutations import STRICT_SINCE, MutationQuota
+from minikafka.quotas.rates import TokenBucket, Window
 from minikafka.runtime.tasks import fail_with
 from minikafka.security.authorizer.caller import THIS_NODE, Caller
 
@@ -60,6 +64,10 @@ class QuorumController:
         self._storage = storage
         self._disk = disk
         self._scope = scope
+        settings = controller.state.settings
+        sample_ms = settings.controller_quota_window_size_seconds * 1000
+        window = Window(settings.controller_quota_window_num, sample_ms)
+        self._mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
         self._is_active = False
         self._activation_offset = -1
         # Broker id -> broker epoch of processes that have ended, also while another node led.
@@ -158,14 +166,28 @@ class QuorumController:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT)
         if request.api_key not in COMMANDS:
             return await self._quorum.serve(request, version)
-        context = ControllerRequestContext(version, self._now_ms(), caller)
+        quota = self._mutation_quota(request, version, client_id, caller)
+        context = ControllerRequestContext(version, self._now_ms(), caller, quota)
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision)
         except OSError as error:  # this node ends with its metadata log
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller()) from error
         await self._committed(offset, limit_ms)
+        if quota is not None:
+            charged: Any = decision.response  # every API that is charged has the field
+            charged.throttle_time_ms = quota.throttle_time_ms(self._now_ms())
         return decision.response
+
+    def _mutation_quota(
+        self, request: Message, version: int, client_id: str | None, caller: Caller
+    ) -> MutationQuota | None:
+        if request.api_key not in STRICT_SINCE or caller is THIS_NODE:
+            return None
+        quotas, now_ms = self._controller.image.client_quotas, self._now_ms()
+        found = self._mutations.of(quotas, caller.principal.name, client_id or "", now_ms)
+        is_strict = version >= STRICT_SINCE[request.api_key]
+        return None if found is None else MutationQuota(*found, now_ms, is_strict=is_strict)
 
     def _active_controller(self) -> str:
         leader_id = self._quorum.leader_id

@@ -1,18 +1,21 @@
 """The one gate of a node: every request of every connection passes `Dispatcher.serve`.
 
 It reads the header, checks the version, decodes the request and makes its context, which knows the
-connection. `Dispatcher.handle` then calls the handler and sends the response.
+connection. `Dispatcher.handle` then calls the handler and sends the response. While the cluster has
+quotas, a `Throttler` stands between the two.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from struct import error as StructError
 from typing import Any
 
 from minikafka.dispatch.context import ControllerContext, NodeContext, RequestContext
 from minikafka.dispatch.handlers import Api, error_response, respond
 from minikafka.dispatch.request_header import read_client_id, unpack_fixed
+from minikafka.dispatch.throttling import Throttler
 from minikafka.network.exchange import Exchange
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
@@ -31,7 +34,15 @@ class Dispatcher:
     `interceptor`, which only the test kit sets, gets every request in the place of `handle`.
     """
 
-    __slots__ = ("_advertised", "_apis", "_make_context", "_modules", "interceptor", "services")
+    __slots__ = (
+        "_advertised",
+        "_apis",
+        "_make_context",
+        "_modules",
+        "_throttler",
+        "interceptor",
+        "services",
+    )
 
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
@@ -46,6 +57,7 @@ class Dispatcher:
             ControllerContext if is_controller else RequestContext
         )
         self._apis: dict[int, Api] = {}
+        self._throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
             services.transaction_managers.serve_own_request = self._serve_own_request
 
@@ -79,6 +91,12 @@ class Dispatcher:
             response_header,
             encode,
         )
+        if self.services.image.client_quotas and self._throttler is not None:
+            handle = self.interceptor or self.handle
+            self._throttler.serve(
+                handle, api, context, partial(decode, frame, position), len(frame)
+            )
+            return
         request, _ = decode(frame, position)
         (self.interceptor or self.handle)(api, context, request)
 

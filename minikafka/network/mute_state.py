@@ -1,7 +1,7 @@
 """Why a connection serves nothing, or is not read from, now (Kafka: ChannelMuteState).
 
-Quotas: a client that is over one is muted until its throttle time has passed. That is one more
-reason below, which `Connection.mute` adds and a timer takes back with `unmute`.
+Quotas: a client that is over one is muted until its throttle time has passed. `dispatch.throttling`
+adds that reason with `Connection.mute`, and takes it back with `unmute`.
 """
 
 import asyncio
@@ -14,8 +14,9 @@ MUTED: Final = 8  # by whoever serves the requests
 OUT_OF_MEMORY: Final = 16  # for the request that is on its way in
 DRAINING: Final = 32  # the server shuts down
 NOT_ADMITTED: Final = 64  # there are too many connections, or they come too fast
+THROTTLED: Final = 128  # the client is over a quota
 
-_STOPS_READING: Final = MUTED | OUT_OF_MEMORY | DRAINING
+_STOPS_READING: Final = MUTED | THROTTLED | OUT_OF_MEMORY | DRAINING
 """The others stop reading only once a whole frame is there that cannot be served."""
 
 

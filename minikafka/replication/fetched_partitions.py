@@ -151,6 +151,12 @@ class FetchedPartitions:
             self.dirty.pop(fetch.key, None)
         return False
 
+    def take_back(self, fetch: PartitionFetch) -> None:
+        """What was read of the partition is not sent after all."""
+        fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
+        if fetch.key in self.entries:
+            self.dirty[fetch.key] = fetch
+
     def move_to_end(self, fetch: PartitionFetch) -> None:
         """A partition had records: the others come before it next time."""
         key = fetch.key

@@ -34,6 +34,10 @@ class WallClock:
         """The timestamp of this moment."""
         return self._time_ns() // 1_000_000 + self.offset_ms
 
+    def now_ns(self) -> int:
+        """To measure short work by, during which a loop's time may stand; it is never shifted."""
+        return self._time_ns()
+
 
 class AgeTimer:
     """One callback waiting in an `AgeClock`; `cancel()` is harmless at any time."""

@@ -37,10 +37,6 @@ telemetry.max.bytes: int = 1048576, 1..
     The largest push of client metrics (KIP-714).
 client.quota.callback.class: class = null
     A Java class that sets quotas. Java classes cannot be loaded here.
-controller.quota.window.num: int = 11, 1..
-    Samples from which the rate of topic changes is computed.
-controller.quota.window.size.seconds: int = 1, 1..
-    The time that such a sample covers.
 follower.fetch.last.tiered.offset.enable: boolean = false, cluster-wide
     Tiered storage: an empty follower begins behind what is tiered.
 log.local.retention.bytes: long = -2, -2.., cluster-wide

@@ -238,10 +238,24 @@ class ListenerSettings(Declared):
         11,
         kind=INT,
         at_least=1,
-        doc="Samples from which the rate of new connections is computed.",
+        doc="Samples from which the rates of clients and of new connections are computed.",
     )
     quota_window_size_seconds = setting(
         "quota.window.size.seconds",
+        1,
+        kind=INT,
+        at_least=1,
+        doc="The time that such a sample covers.",
+    )
+    controller_quota_window_num = setting(
+        "controller.quota.window.num",
+        11,
+        kind=INT,
+        at_least=1,
+        doc="For how many samples a client may save up its controller_mutation_rate.",
+    )
+    controller_quota_window_size_seconds = setting(
+        "controller.quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,

@@ -34,6 +34,8 @@ NOT_IN_KAFKA = {
     "minikafka.uvloop.enable": "unit/broker/test_main_process.py",
 }
 """Settings of minikafka's own, and where they are tested."""
+OF_QUOTAS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
+"""See `simulation/test_client_quotas.py`."""
 OF_LOGINS = {
     *SaslSettings.declarations,
     "connection.failed.authentication.delay.ms",
@@ -70,7 +72,7 @@ def test_tuned_parts_hold_their_values():
 def test_none_is_forgotten():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
-        tuning.HELD_AT, NOT_IN_KAFKA, OF_LOGINS, OF_RIGHTS, OF_TLS
+        tuning.HELD_AT, NOT_IN_KAFKA, OF_QUOTAS, OF_LOGINS, OF_RIGHTS, OF_TLS
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")

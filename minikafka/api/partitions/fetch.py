@@ -14,6 +14,7 @@ from __future__ import annotations
 from minikafka.api.partitions.leader_hints import add_leader_hints
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
+from minikafka.dispatch.throttling import MeteredContext
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import (
@@ -82,6 +83,8 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
     def complete(results: FetchResults | KafkaError) -> None:
         if isinstance(results, KafkaError):
             context.send_response(refuse_fetch(context, request, results))
+        elif isinstance(context, MeteredContext) and not context.may_send(_size_bytes(results)):
+            context.send_response(_withheld(context, partitions, results, is_incremental))
         else:
             context.send_response(_response(context, partitions, results))
 
@@ -113,6 +116,8 @@ def _params(context: RequestContext, request: FetchRequest) -> FetchParams:
         broker_epoch = state.replica_epoch
         replica_id = state.replica_id if state.replica_id >= 0 else replica_id
     max_bytes = min(request.max_bytes, context.services.settings.fetch_max_bytes)
+    if isinstance(context, MeteredContext):
+        max_bytes = context.fetch_max_bytes(max_bytes)
     return FetchParams(
         context.version,
         request.max_wait_ms,
@@ -123,6 +128,24 @@ def _params(context: RequestContext, request: FetchRequest) -> FetchParams:
         request.isolation_level == READ_COMMITTED,
         request.rack_id,
     )
+
+
+def _size_bytes(results: FetchResults) -> int:
+    return sum(read.size for _, read in results if isinstance(read, PartitionRead))
+
+
+def _withheld(
+    context: RequestContext, partitions: FetchedPartitions, results: FetchResults, in_session: bool
+) -> FetchResponse:
+    """For a client over its quota: no partitions. A session goes on, but none is begun."""
+    for fetch, read in results:
+        partitions.take_back(fetch)
+        if isinstance(read, PartitionRead):
+            read.release()
+    if in_session:
+        return FetchResponse(session_id=partitions.session_id)
+    context.services.fetch_sessions.remove(partitions.session_id)
+    return FetchResponse()
 
 
 def _response(

@@ -1,0 +1,96 @@
+"""What a client has used lately, measured as by Kafka's `Rate` and `TokenBucket`."""
+
+from collections import deque
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+_THROTTLE_MAX_MS: Final = 2**31 - 1
+
+
+class Window(NamedTuple):
+    """The time that a rate looks back."""
+
+    sample_count: int
+    sample_ms: int
+
+    @property
+    def whole_ms(self) -> int:
+        """All samples."""
+        return self.sample_count * self.sample_ms
+
+    @property
+    def least_ms(self) -> int:
+        """All but the running sample: so much of a quota is free after a quiet time."""
+        return self.whole_ms - self.sample_ms
+
+
+@dataclass(slots=True)
+class _Sample:
+    began_ms: int
+    last_ms: int
+    amount: float
+
+
+class Rate:
+    """An amount per second. A sample is forgotten a whole window after its last event."""
+
+    __slots__ = ("_samples", "_window")
+
+    def __init__(self, window: Window) -> None:
+        self._window = window
+        self._samples: deque[_Sample] = deque(maxlen=window.sample_count + 1)
+
+    def record(self, amount: float, now_ms: int) -> None:
+        """So much more has been used."""
+        samples = self._samples
+        if not samples or now_ms - samples[-1].began_ms >= self._window.sample_ms:
+            samples.append(_Sample(now_ms, now_ms, 0))
+        samples[-1].amount += amount
+        samples[-1].last_ms = now_ms
+
+    def is_fresh(self, now_ms: int) -> bool:
+        """Whether nothing that was used still counts."""
+        samples = self._samples
+        while samples and now_ms - samples[0].last_ms >= self._window.whole_ms:
+            samples.popleft()
+        return not samples
+
+    def throttle_time_ms(self, limit: float, now_ms: int, more: float = 0) -> int:
+        """How much longer it should have taken at `limit`, with `more` that is not recorded."""
+        count, sample_ms = self._window
+        elapsed_ms = 0 if self.is_fresh(now_ms) else now_ms - self._samples[0].began_ms
+        elapsed_ms += max(count - 1 - elapsed_ms // sample_ms, 0) * sample_ms
+        used = more + sum(sample.amount for sample in self._samples)
+        return _bounded(1000 * used / limit - elapsed_ms)
+
+
+class TokenBucket:
+    """Holds a whole window's worth of a limit, and may be overdrawn."""
+
+    __slots__ = ("_limit", "_spent", "_spent_at_ms", "_window")
+
+    def __init__(self, window: Window) -> None:
+        self._window = window
+        self._limit = 0.0
+        self._spent = 0.0
+        self._spent_at_ms = 0
+
+    def record(self, amount: float, limit: float, now_ms: int) -> None:
+        """Take tokens out."""
+        self._spent = self._missing(limit, now_ms) + amount
+        self._limit, self._spent_at_ms = limit, now_ms
+
+    def is_fresh(self, now_ms: int) -> bool:
+        """Whether it is full."""
+        return not self._missing(self._limit, now_ms)
+
+    def throttle_time_ms(self, limit: float, now_ms: int) -> int:
+        """How long it stays overdrawn."""
+        return _bounded(1000 * self._missing(limit, now_ms) / limit - self._window.whole_ms)
+
+    def _missing(self, limit: float, now_ms: int) -> float:
+        return max(0.0, self._spent - limit * (now_ms - self._spent_at_ms) / 1000)
+
+
+def _bounded(time_ms: float) -> int:
+    return round(min(max(0.0, time_ms), _THROTTLE_MAX_MS))

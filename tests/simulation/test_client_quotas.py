@@ -1,0 +1,167 @@
+"""Whole brokers hold clients to their quotas; in virtual time."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from itertools import count
+from typing import Any
+
+import pytest
+from harness.consumer_scenario import World, scenario, take
+
+from minikafka.channel.channel import Channel
+from minikafka.channel.connector import open_channel
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.create_topics import (
+    CreatableTopic,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+)
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from minikafka.runtime.clock import WallClock
+from minikafka_client import Admin, NewTopic, Producer
+
+SLOW = "slow"
+THREE_SAMPLES = {"quota.window.num": "3"}
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+async def limit(world: World, client_id: str | None = SLOW, **quotas: float | None) -> None:
+    await world.admin.alter_client_quotas({"client-id": client_id}, quotas)
+    await asyncio.sleep(1)
+
+
+async def fill(world: World, records: int, size: int, **options: Any) -> float:
+    """Send numbered records, a batch each; returns the seconds that it took."""
+    began = now()
+    async with Producer(world.bootstrap, batch_bytes=1, **options) as producer:
+        await producer.send_many(world.name, [b"%*d" % (size, n) for n in range(records)])
+        assert producer.metrics()["record-retry-total"] == 0
+    return now() - began
+
+
+@asynccontextmanager
+async def impatient(world: World) -> AsyncIterator[Channel]:
+    """A client that does not wait when it is told to."""
+    host, port = world.bootstrap.split(",")[0].split(":")
+    channel = await open_channel(host, int(port), client_id=SLOW, timeout_s=30)
+    yield channel
+    channel.close()
+
+
+@pytest.mark.parametrize("acks", ["all", 1, 0])
+@scenario(simulated="1", settings=THREE_SAMPLES)
+async def test_a_producer_gets_its_rate(world: World, acks: Any) -> None:
+    await world.create()
+    await limit(world, producer_byte_rate=10_000)
+    options = {"client_id": SLOW, "acks": acks, "close_timeout_ms": 60_000}
+    if acks:  # a throttle is longer than that
+        options["request_timeout_ms"] = 400
+    assert 12 < await fill(world, 40, 5000, **options) < 22
+    assert await take(await world.consumer(), 40) == list(range(40))
+    assert await fill(world, 40, 5000) < 2
+    await limit(world, producer_byte_rate=None)
+    assert await fill(world, 40, 5000, **options) < 2
+
+
+@pytest.mark.parametrize("size", [5000, 50_000], ids=["small batches", "batches above the quota"])
+@scenario(simulated="1", settings=THREE_SAMPLES)
+async def test_a_consumer_gets_every_record_at_its_rate(world: World, size: int) -> None:
+    records = 200_000 // size
+    await world.create()
+    await fill(world, records, size)
+    await limit(world, consumer_byte_rate=10_000)
+    began = now()
+    consumer = await world.consumer(client_id=SLOW, request_timeout_ms=400)
+    assert await take(consumer, records) == list(range(records))
+    assert 9 <= now() - began < 60  # as in Kafka, a full response needs an empty window
+    assert consumer.metrics()["throttle-time-total"] > 5000
+
+
+@scenario(simulated="1", settings=THREE_SAMPLES)
+async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> None:
+    await world.create()
+    await fill(world, 10, 5000)
+    await limit(world, consumer_byte_rate=10_000)
+
+    async def fetch(offset: int | None, **session: int) -> FetchResponse:
+        wanted = FetchPartition(fetch_offset=offset or 0, partition_max_bytes=16_000)
+        topics = [] if offset is None else [FetchTopic(topic=world.name, partitions=[wanted])]
+        return await channel.call(
+            FetchRequest(topics=topics, **session), FetchResponse, 30, at_most=12
+        )
+
+    async with impatient(world) as channel:
+        session_id = (await fetch(0, session_epoch=0)).session_id
+        began = now()
+        withheld = await fetch(3, session_id=session_id, session_epoch=1)
+        assert (withheld.responses, withheld.session_id) == ([], session_id)
+        assert now() - began < 0.2
+        assert 900 < withheld.throttle_time_ms <= 1200
+        unopened = await fetch(3, session_epoch=0)
+        assert now() - began > 0.9
+        assert (unopened.responses, unopened.session_id) == ([], 0)
+        await asyncio.sleep(3)
+        (topic,) = (await fetch(None, session_id=session_id, session_epoch=2)).responses
+        assert topic.partitions[0].records
+
+
+@scenario(simulated="3")
+async def test_replication_is_exempt_from_a_default(world: World) -> None:
+    await world.admin.create_topic(NewTopic(world.name, 1, 3, {"min.insync.replicas": 3}))
+    await limit(world, None, consumer_byte_rate=1)
+    assert await fill(world, 20, 5000) < 5
+
+
+@scenario(simulated="1")
+async def test_request_time_throttles_for_a_sample_at_most(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ticks = count(step=20_000_000)  # no time passes in a simulated request
+    monkeypatch.setattr(WallClock, "now_ns", lambda _: next(ticks))
+    await limit(world, request_percentage=1)
+    async with impatient(world) as channel:
+        began = now()
+        answers = [await channel.call(MetadataRequest(), MetadataResponse, 30) for _ in range(10)]
+    told_ms = [answer.throttle_time_ms for answer in answers]
+    assert (told_ms[:4], max(told_ms)) == ([0] * 4, 1000)
+    assert now() - began == pytest.approx(sum(told_ms[:-1]) / 1000, abs=0.5)
+
+
+@pytest.mark.parametrize("through", ["1", "3"])
+def test_mutations(request: pytest.FixtureRequest, through: str) -> None:
+    window = {"controller.quota.window.num": "2", "controller.quota.window.size.seconds": "3"}
+    scenario(simulated=through, settings=window)(mutations)(request)
+
+
+async def mutations(world: World) -> None:
+    """The bucket holds six partitions."""
+
+    async def create(name: str, partitions: int, version: int) -> tuple[int, int]:
+        topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
+        request = CreateTopicsRequest(topics=[topic])
+        answer = await channel.call(request, CreateTopicsResponse, 60, at_most=version)
+        return answer.topics[0].error_code, round(answer.throttle_time_ms / 1000)
+
+    await limit(world, controller_mutation_rate=1)
+    async with impatient(world) as channel:
+        assert await create("overdraws", 16, 7) == (0, 0)
+        assert await create("refused", 1, 7) == (ErrorCode.THROTTLING_QUOTA_EXCEEDED, 10)
+        assert await create("of an old client", 5, 5) == (ErrorCode.INVALID_TOPIC_EXCEPTION, 0)
+        assert await create("old", 5, 5) == (0, 5)  # the connection was muted until now
+    await world.admin.create_topic(NewTopic("of-another", 20, 1))
+    async with Admin(world.bootstrap, client_id=SLOW) as admin:
+        began = now()
+        await admin.create_partitions("old", 15)
+        await admin.delete_topic("overdraws")
+        await admin.delete_topic("old")
+        assert now() - began == pytest.approx(5 + 10 + 16, abs=3)
