@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import FetchRequest
     from minikafka.replication.delayed_operation import DelayedOperation
     from minikafka.replication.reading import FetchParams
+    from minikafka.security.authorizer.caller import Caller
 
 # A session nobody used for this long makes room for another, as in Kafka.
 IDLE_EVICTION_MS = 120_000
@@ -28,11 +29,10 @@ IDLE_EVICTION_MS = 120_000
 class FetchSession(FetchedPartitions):
     """Partitions that are known from one request to the next, and watched all the time.
 
-    With an authorizer it has an `owner`, whose rights were checked under `acl_generation`.
+    With an authorizer it has an `owner`: the caller with whose rights they were looked up.
     """
 
     __slots__ = (
-        "acl_generation",
         "broker_epoch",
         "epoch",
         "last_used_ms",
@@ -48,8 +48,7 @@ class FetchSession(FetchedPartitions):
         self.session_id = session_id
         self.epoch = 1
         self.broker_epoch = -1
-        self.owner: object = None
-        self.acl_generation: object = None
+        self.owner: Caller | None = None
         self.uses_topic_ids = uses_topic_ids
         self.last_used_ms = now_ms
 
@@ -99,17 +98,18 @@ class FetchSessionCache:
         """A session, as it is."""
         return self._by_id.get(session_id)
 
-    def guard(self, request: FetchRequest, params: FetchParams) -> None:
+    def guard(self, request: FetchRequest, caller: Caller, replica_id: int) -> None:
         """With an authorizer, before `partitions_of`: another's session is as good as unknown, and
         a change of the ACLs counts for all partitions of one's own.
         """
         session = self._by_id.get(request.session_id)
-        if session is None:
+        if session is None or (owner := session.owner) is None:
             return
-        if session.owner != params.owner:
+        is_own = owner.principal == caller.principal and owner.host == caller.host
+        if not is_own or session.replica_id != replica_id:
             request.session_id = NO_SESSION
-        elif session.acl_generation is not (generation := _acl_generation(params)):
-            session.acl_generation = generation
+        elif owner.acl_generation is not caller.acl_generation:
+            session.owner = caller
             session.resolve_again()
 
     def partitions_of(
@@ -131,7 +131,7 @@ class FetchSessionCache:
         if epoch == INITIAL_EPOCH:
             created = self.create(replica_id=replica_id, uses_topic_ids=by_id, now_ms=now_ms)
         if created is not None:
-            created.owner, created.acl_generation = params.owner, _acl_generation(params)
+            created.owner = params.caller
         partitions = created or FetchedPartitions(replica_id)
         partitions.update(request.topics)
         return partitions, False
@@ -190,7 +190,3 @@ class FetchSessionCache:
                     self.remove(session.session_id)
                     return True
         return False
-
-
-def _acl_generation(params: FetchParams) -> object:
-    return None if params.consumer is None else params.consumer.acl_generation

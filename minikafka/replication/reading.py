@@ -37,8 +37,8 @@ _AT_ONCE_BYTES: Final = 128 << 10
 class FetchParams:
     """What a fetch says besides its partitions, and who sends it.
 
-    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`). With an
-    authorizer, `consumer` needs READ on each topic, and `owner` tells whose sessions may be used.
+    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`). `caller` is
+    None without an authorizer.
     """
 
     api_version: int
@@ -49,8 +49,7 @@ class FetchParams:
     broker_epoch: int = NO_EPOCH
     reads_committed: bool = False
     rack: str = ""
-    consumer: Caller | None = None
-    owner: object = None
+    caller: Caller | None = None
 
 
 @dataclass(slots=True)
@@ -137,8 +136,8 @@ class PartitionReader:
                 fetch.topic = topic.name
             elif not fetch.topic:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        if params.consumer is not None:
-            params.consumer.require(Right.READ_TOPIC, fetch.topic)
+        if params.caller is not None and params.replica_id == CONSUMER:
+            params.caller.require(Right.READ_TOPIC, fetch.topic)
         partition = self.replicas.partition(fetch.topic, fetch.index)
         if fetch.topic_id.int not in (0, partition.topic_id.int):
             raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID)

@@ -70,12 +70,11 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
     """Answer at once, or when there is enough."""
     services, params = context.services, _params(context, request)
     if services.authorizer is not None:
-        if params.replica_id == CONSUMER:
-            params.consumer = context.caller  # READ is asked for when a partition is looked up.
-        elif context.caller.denial(Right.CLUSTER_ACTION):
+        # A consumer's READ is asked for when a partition is looked up.
+        params.caller = context.caller
+        if params.replica_id != CONSUMER and params.caller.denial(Right.CLUSTER_ACTION):
             return _refuse_replica(context, request)
-        params.owner = context.principal, context.client_host, params.replica_id
-        services.fetch_sessions.guard(request, params)
+        services.fetch_sessions.guard(request, params.caller, params.replica_id)
     partitions, is_incremental = services.fetch_sessions.partitions_of(
         request, params, context.version >= _VERSION_OF_TOPIC_IDS, context.now_ms()
     )

@@ -46,9 +46,12 @@ class Caller:
 
     def denial(self, right: Right, name: str = CLUSTER_NAME) -> KafkaError | None:
         """None if it has the right; else the error to answer with, and the refusal is logged."""
-        if self._authorizer is None or self.may(right, name):
+        authorizer = self._authorizer
+        if authorizer is None or right.bit & authorizer.operations(
+            self.principal, self.host, right.resource_type, name
+        ):
             return None
-        self._authorizer.audit.denied(str(self.principal), self.host, right, name)
+        authorizer.audit.denied(str(self.principal), self.host, right, name)
         return KafkaError(right.denial)
 
     def require(self, right: Right, name: str = CLUSTER_NAME) -> None:

@@ -31,10 +31,11 @@ async def test_the_controller_judges_the_client_and_not_its_broker(stage):
     assert (list(stage.image("c1").topics), len(stage.image("c1").acls)) == (["alice-1"], 1)
 
 
-@simulated("1+3")
-async def test_a_topic_comes_by_itself_with_the_rights_that_the_controller_knows(stage):
-    creation = acl("alice", Right.CREATE_TOPIC, "*")
-    await stage.grant(acl("alice", Right.DESCRIBE_TOPIC, "*"), creation)
+@simulated("1+3", started=False)
+async def test_a_topic_comes_by_itself_with_the_rights_of_its_client(stage):
+    stage.nodes["b2"]._settings.super_users += ";User:alice"  # so only the controller can refuse
+    await stage.start()
+    await stage.grant(creation := acl("alice", Right.CREATE_TOPIC, "*"))
     alice = await stage.connect("alice", "b2")
 
     async def ask_for(name):
@@ -44,7 +45,7 @@ async def test_a_topic_comes_by_itself_with_the_rights_that_the_controller_knows
 
     assert await ask_for("first") == (3, True)
     await stage.revoke(creation)
-    assert await ask_for("second") == (29, False)
+    assert await ask_for("second") == (3, False)
 
 
 @simulated("1+3", {"metadata.log.max.record.bytes.between.snapshots": "300"})
