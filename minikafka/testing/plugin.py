@@ -319,6 +319,10 @@ def kafka_producer(_minikafka: Cluster) -> Iterator[BlockingProducer]:
 @pytest.fixture
 def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingConsumer]:
     """The SDK's Consumer of `kafka_topic`, from its beginning, in the group "test-group"."""
+    topic: object = kafka_topic
+    if not isinstance(topic, str):
+        text = f"kafka_consumer reads kafka_topic, and your fixture of that name gives {topic!r}"
+        pytest.fail(f"{text}, not a name; open a consumer with `connect` instead", pytrace=False)
     options = {"group": "test-group", "start": "earliest"}
     with _connect("Consumer", _minikafka, kafka_topic, **options) as consumer:
         yield consumer

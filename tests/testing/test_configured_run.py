@@ -96,6 +96,12 @@ class TestOwn:
     def test_one(self, kafka_cluster):
         assert len(kafka_cluster) == 1
 
+    @pytest.fixture
+    def kafka_topic(self):
+        return {"name": "orders"}
+
+    def test_no_name(self, kafka_consumer): pass
+
 class TestExtended:
     @pytest.fixture
     def kafka_cluster(self, kafka_cluster):
@@ -183,7 +189,8 @@ def test_a_project_may_have_its_own_of_our_names(project):
     project.write("pytest.ini", "[pytest]\nmarkers = kafka: needs a broker")
     project.write("conftest.py", "def pytest_addoption(parser): parser.addoption('--kafka-port')")
     said = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
-    assert "3 passed, 1 error" in said, said
+    assert "3 passed, 2 errors" in said, said
+    assert "your fixture of that name gives {'name': 'orders'}, not a name" in said
     assert "fsync), not 'confg'" in said
 
 
