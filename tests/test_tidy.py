@@ -80,6 +80,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
     ("minikafka/testing/clients.py", rules.supervised, "futures", "they wait for that loop"),
     ("minikafka/testing/other_tools.py", rules.imports, "import_module", "past their patches"),
+    ("minikafka/testing/security/client_settings.py", rules.imports, "import_module", _OPTIONAL),
     ("minikafka/testing/running.py", rules.module_state, "RUNNING", "it is about the process"),
     ("minikafka/testing/__init__.py", rules.imports, "import_module", _UNUSED_PLUGIN),
     ("minikafka/testing/plugin.py", rules.imports, "inside", _UNUSED_PLUGIN),

@@ -29,9 +29,10 @@ class Outage(NamedTuple):
 
 
 class Undo(NamedTuple):
-    """What takes back a change when its fault ends before a reset."""
+    """What takes back a change when its fault ends before a reset, or also with one."""
 
     run: Callable[[], None]
+    is_due_at_reset: bool = False
 
 
 Effect = Outage | LinkFault | DiskFault | RequestFault | Undo
@@ -141,6 +142,9 @@ class ActiveFaults:
         with self._lock:
             ended, self._faults = self._faults, []
             self._apply(*ended)
+            for each in (effect for fault in ended for effect in fault.effects):
+                if isinstance(each, Undo) and each.is_due_at_reset:
+                    each.run()
             return bool(ended)
 
     def _end(self, fault: Fault) -> None:

@@ -237,7 +237,7 @@ def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> C
 
 
 def connect_fixture(
-    kind: str, bootstrap: str, topics: Sequence[str], options: Mapping[str, str]
+    kind: str, bootstrap: str, topics: Sequence[str], options: Mapping[str, Any]
 ) -> Connection[Any, Any]:
     """The SDK's class `kind`, whose calls raise its own errors soon after the kit's timeout."""
     client = getattr(real_import(f"minikafka_client.{kind.lower()}"), kind)

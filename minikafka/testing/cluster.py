@@ -6,7 +6,7 @@ import os
 from base64 import urlsafe_b64encode
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack, suppress
-from typing import Self
+from typing import TYPE_CHECKING, Any, Self
 
 from minikafka.metadata.topic_names import (
     INTERNAL_TOPICS,
@@ -20,7 +20,7 @@ from minikafka.testing.faults import AsyncFaults, Faults
 from minikafka.testing.inspection import Group, Inspector, Record
 from minikafka.testing.ipc.shared_files import Event, EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
-from minikafka.testing.other_tools import real_os
+from minikafka.testing.other_tools import real_import, real_os
 from minikafka.testing.processes.launcher import Launcher
 from minikafka.testing.processes.layout import HOST, node_config, reserve_ports
 from minikafka.testing.processes.nodes import Nodes
@@ -34,9 +34,14 @@ from minikafka.testing.processes.options import (
     versions_by_key,
 )
 from minikafka.testing.running import hold, leave_events
+from minikafka.testing.security.access import Access
+from minikafka.testing.security.options import ADMIN, Security, security_options
 from minikafka.testing.state import Snapshot, StateKeeper
 from minikafka.testing.time_machine import TimeMachine
 from minikafka.testing.timing import Duration, expect, keep_checking, retry, seconds
+
+if TYPE_CHECKING:
+    from minikafka.testing.security.keys import Keys
 
 
 class Cluster:
@@ -68,13 +73,15 @@ class Cluster:
         first_node_id: int | None = None,
         advertised_host: str = HOST,
         fsync: bool = False,
+        security: Security | None = None,
         launcher: Launcher | None = None,
     ) -> None:
         """`config` has the settings of all brokers, `broker_config` those of single ones by node
         id, `features` finalized levels (KIP-584), `api_versions` the highest version to advertise
         by API. `topics` exist at the start and after each reset. `port` is the first node's, 0 for
         free ones. `advertised_host` must lead clients to 127.0.0.1. With `fsync` the brokers flush
-        as in production. Clusters that share a `launcher` start faster.
+        as in production. `security` is "tls", "mtls", "plain", "scram" or "oauthbearer", or a dict
+        with users and rights too. Clusters that share a `launcher` start faster.
         """
         self.options = ClusterOptions(
             configs=node_configs(brokers, first_node_id, config, broker_config),
@@ -84,6 +91,7 @@ class Cluster:
             advertised_host=require_host(advertised_host),
             port=port,
             fsync=fsync,
+            security=security_options(security),
         )
         self._launcher = launcher
         self._resources: ExitStack | None = None
@@ -96,7 +104,9 @@ class Cluster:
         if self._resources is not None:
             raise ClusterError("the cluster is running already")
         with ExitStack() as resources:
-            nodes, self.addresses = _launch(self.options, self._launcher, resources)
+            nodes, self.addresses, self.keys = _launch(self.options, self._launcher, resources)
+            access = Access(nodes, self.keys)
+            access.set_up()
             self.bootstrap = ",".join(self.addresses.values())
             self.pids = nodes.pids
             self.event_log = nodes.events
@@ -105,7 +115,7 @@ class Cluster:
             self._active_faults = ActiveFaults(nodes)
             self._time_machine = TimeMachine(nodes)
             self._state = StateKeeper(nodes, self._time_machine)
-            self.faults = Faults(nodes, self._active_faults, self._inspector)
+            self.faults = Faults(nodes, self._active_faults, self._inspector, access)
             for name, keywords in self.options.topics.items():
                 self.create_topic(name, **keywords)
             self._initial = self._state.snapshot() if self.options.topics else self._state.empty
@@ -132,6 +142,15 @@ class Cluster:
 
     async def __aexit__(self, *error: object) -> None:
         self.__exit__(*error)  # takes milliseconds, and a cancelled task must not skip it
+
+    def client_settings(
+        self, client: str, user: str = ADMIN, *, password: str | None = None
+    ) -> dict[str, Any]:
+        """What "confluent-kafka", "aiokafka", "kafka-python" or "java" needs to connect as a user
+        of `security`; for "sdk", all but the address.
+        """
+        make = real_import("minikafka.testing.security.client_settings").client_settings
+        return dict(make(client, self.bootstrap, self.keys, user, password))
 
     # -- topics, groups, roles --------------------------------------------------------------------
 
@@ -313,6 +332,7 @@ class AsyncCluster:
 
     start = awaitable(Cluster.start)
     close = awaitable(Cluster.close)
+    client_settings = awaitable(Cluster.client_settings)
     create_topic = awaitable(Cluster.create_topic)
     topics = awaitable(Cluster.topics)
     records = awaitable(Cluster.records)
@@ -335,8 +355,8 @@ class AsyncCluster:
 
 def _launch(
     options: ClusterOptions, launcher: Launcher | None, resources: ExitStack
-) -> tuple[Nodes, dict[int, str]]:
-    """Nodes that serve, and their addresses; `resources` ends them."""
+) -> tuple[Nodes, dict[int, str], Keys | None]:
+    """Nodes that serve, their addresses and keys; `resources` ends them."""
     if launcher is None:
         launcher = Launcher()
         resources.callback(launcher.close)
@@ -347,12 +367,16 @@ def _launch(
     resources.callback(_remove, launcher, directory)
     events = EventLog(directory)
     resources.callback(events.close)
+    keys: Keys | None = None
+    if options.security is not None:  # other clusters do not pay for the imports
+        new_keys = real_import("minikafka.testing.security.keys").Keys
+        keys = new_keys(options.security, directory, options.advertised_host)
     specs = {
         node: NodeSpec(
             node_id=node,
             cluster_id=cluster_id,
             directory=directory,
-            config=node_config(node, ports, directory, options),
+            config=node_config(node, ports, directory, options, keys),
             features=options.features,
             api_versions=options.api_versions,
             node_by_port={port: owner for owner, own in ports.items() for port in own},
@@ -367,7 +391,8 @@ def _launch(
     for node in nodes.ids:
         nodes.start(node)
     nodes.settle()
-    return nodes, {node: f"{options.advertised_host}:{own.client}" for node, own in ports.items()}
+    addresses = {node: f"{options.advertised_host}:{own.client}" for node, own in ports.items()}
+    return nodes, addresses, keys
 
 
 def _remove(launcher: Launcher, directory: str) -> None:

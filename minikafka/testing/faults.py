@@ -15,6 +15,7 @@ from minikafka.testing.ipc.specs import CLIENTS, DiskFault, LinkFault, Peer, Req
 from minikafka.testing.ipc.topic_fields import require_selectable
 from minikafka.testing.names import api_named, error_named
 from minikafka.testing.processes.nodes import Nodes
+from minikafka.testing.security.access import Access
 from minikafka.testing.timing import Duration, retry, seconds
 
 
@@ -50,7 +51,10 @@ class Faults:
     All raise ValueError for a node, API, error code, member or producer that does not exist.
     """
 
-    def __init__(self, nodes: Nodes, active: ActiveFaults, inspector: Inspector) -> None:
+    def __init__(
+        self, nodes: Nodes, active: ActiveFaults, inspector: Inspector, access: Access
+    ) -> None:
+        self._access = access
         self._nodes = nodes
         self._active = active
         self._inspector = inspector
@@ -227,6 +231,28 @@ class Faults:
         text = f"fence producer {transactional_id}"
         return self._active.begin(text, first=partial(retry, attempt))
 
+    # -- security ---------------------------------------------------------------------------------
+
+    def revoke(self, user: str, right: str | None = None) -> Fault:
+        """Take away a right that `security` has given to a user, or all of them."""
+        begin, undo = self._access.revoked(user, [] if right is None else [right])
+        return self._active.begin(f"{user} loses {right or 'all rights'}", undo, first=begin)
+
+    def change_password(self, user: str, password: str = "changed") -> Fault:
+        """The former one is refused from the next login on; open connections stay."""
+        begin, undo = self._access.changed_password(user, password)
+        return self._active.begin(f"change the password of {user}", undo, first=begin)
+
+    def expire_certificate(self, user: str | None = None) -> Fault:
+        """The brokers show an expired certificate to new connections; or a user's file has one."""
+        begin, undo = self._access.expired_certificate(user)
+        return self._active.begin(_text("expire the certificate", user=user), undo, first=begin)
+
+    def expire_tokens(self) -> Fault:
+        """Every token that is shown has expired; open connections stay."""
+        begin, undo = self._access.expired_tokens()
+        return self._active.begin("expire all tokens", undo, first=begin)
+
 
 class AsyncFaults:
     """The methods of `Faults` as coroutines: `kafka.aio.faults`."""
@@ -252,6 +278,10 @@ class AsyncFaults:
     move_coordinator = awaitable(Faults.move_coordinator)
     expel = awaitable(Faults.expel)
     fence_producer = awaitable(Faults.fence_producer)
+    revoke = awaitable(Faults.revoke)
+    change_password = awaitable(Faults.change_password)
+    expire_certificate = awaitable(Faults.expire_certificate)
+    expire_tokens = awaitable(Faults.expire_tokens)
     end_all = awaitable(Faults.end_all)
 
 

@@ -15,6 +15,7 @@ from minikafka.testing.cluster import AsyncCluster, Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.faults import AsyncFaults
 from minikafka.testing.processes.layout import HOST
+from minikafka.testing.security.client_settings import PLAIN_DATA, as_properties_file
 from minikafka.testing.state import Snapshot
 
 T = TypeVar("T")
@@ -47,13 +48,19 @@ class HttpApi(ThreadingTCPServer):
         self._ids = count(1)
         self._faults: dict[str, Fault] = {}
         self._snapshots: dict[str, Snapshot] = {}
+        self._properties: dict[str, str] = {}
+        if (keys := cluster.keys) is not None:
+            for user in keys.options.passwords:
+                path = self._properties[user] = f"{keys.directory}/{user}.properties"
+                keys.write(path, as_properties_file(cluster.client_settings("java", user)))
 
     def describe(self) -> dict[str, object]:
-        """Where the brokers and this server listen."""
+        """Where the brokers and this server listen, and with security each user's Java settings."""
         return {
             "bootstrap": self._cluster.bootstrap,
             "brokers": self._cluster.addresses,
             "url": f"http://{HOST}:{self.server_address[1]}",
+            **({"properties": self._properties} if self._properties else {}),
         }
 
     def answer(self, method: str, path: str, arguments: dict[str, Any]) -> object:
@@ -80,6 +87,8 @@ class HttpApi(ThreadingTCPServer):
     def _call(self, name: str, arguments: dict[str, Any]) -> object:
         if name == "restore":
             arguments["snapshot"] = _find(self._snapshots, arguments.get("snapshot"), "snapshot")
+        if name == "client_settings" and arguments.get("client") not in PLAIN_DATA:
+            raise ValueError(f"client is one of {', '.join(PLAIN_DATA)}")
         result = getattr(self._cluster, name)(**arguments)
         if name in ("reset", "restore"):
             self._faults.clear()

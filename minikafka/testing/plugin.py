@@ -36,6 +36,7 @@ _OPTIONS = {
     "port": ("N", "the port of the first broker; the others follow"),
     "first_node_id": ("N", "the id of the first broker; the others follow"),
     "advertised_host": ("HOST", "the name by which clients reach 127.0.0.1"),
+    "security": ("KIND", "tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer"),
     "env": ("NAME[=TEMPLATE]", "a variable that gets the address before conftest.py is imported"),
 }
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
@@ -68,7 +69,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     for name, (form, text) in _OPTIONS.items():
         flag = f"--minikafka-{name.replace('_', '-')}"
         group.addoption(flag, action="append", metavar=form.split()[0], help=text)
-        kind: Any = number if form == "N" else {} if form == "HOST" else {"type": "linelist"}
+        kind: Any = (
+            number if form == "N" else {} if form in ("HOST", "KIND") else {"type": "linelist"}
+        )
         parser.addini(f"minikafka_{name}", f"{form}: {text}", **kind)
     waits, log = "how long the kit's waits and reads last (30s)", "the brokers' whole log as events"
     group.addoption("--minikafka-timeout", action="append", metavar="DURATION", help=waits)
@@ -341,5 +344,7 @@ def _connect(
     from minikafka.testing.other_tools import real_import
 
     connect_fixture = real_import("minikafka.testing.clients").connect_fixture
-    opened: AbstractContextManager[Any] = connect_fixture(kind, cluster.bootstrap, topics, options)
+    opened: AbstractContextManager[Any] = connect_fixture(
+        kind, cluster.bootstrap, topics, cluster.client_settings("sdk") | options
+    )
     return opened

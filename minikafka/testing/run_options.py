@@ -111,5 +111,6 @@ _PARSERS: Final[Mapping[str, Callable[[Sequence[str]], Any]]] = {
     "port": lambda lines: _number(lines[-1]),
     "first_node_id": lambda lines: _number(lines[-1]),
     "advertised_host": lambda lines: lines[-1],
+    "security": lambda lines: {"kind": lines[-1]},
     "env": _templates,
 }

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-CLIENT_LISTENER: Final = "PLAINTEXT"
+CLIENT_LISTENERS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+"""The clients' listener is named after its security protocol."""
 CLIENTS: Final = "clients"
 """Stands for all clients where a fault names the peers of a node."""
 

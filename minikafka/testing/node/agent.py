@@ -27,6 +27,7 @@ from minikafka.testing.node.network import Network
 from minikafka.testing.node.positions import Positions
 from minikafka.testing.node.preparation import check_spec, format_node
 from minikafka.testing.node.request_faults import RequestFaults
+from minikafka.testing.node.security import ClientListener, SecurityMetadata
 
 _WAIT_S: Final = 0.25
 """Commands are served one at a time, so none waits longer for others: the caller asks again."""
@@ -40,12 +41,14 @@ class Agent:
         self._events = events
         self._log = BrokerLog(events, network)
         self._left_over = LeftOverClients(network, events)
+        self._listener = ClientListener()
         self._clock = MovableClock()
         self._disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
         self._request_faults = RequestFaults(spec.node_id)
         self._parts: dict[str, object] = {
             "agent": self,
             "network": network,
+            "listener": self._listener,
             "log": self._log,
             "left_over": self._left_over,
             "clock": self._clock,
@@ -103,11 +106,13 @@ class Agent:
         positions = Positions(services.replicas)
         self._clock.replicas = services.replicas
         self._metadata = Metadata(self._broker, services, self._events)
+        self._listener.attach(services)
         self._logs = Logs(services)
         self._groups = Groups(services, presence, self._events)
         self._transactions = Transactions(services, presence, self._events)
         self._parts |= {
             "metadata": self._metadata,
+            "security": SecurityMetadata(self._metadata),
             "groups": self._groups,
             "transactions": self._transactions,
             "logs": self._logs,

@@ -10,9 +10,9 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.network import Network
 
 _LOG: Final = logging.getLogger("minikafka.broker")
-_OF_CONNECTIONS: Final = "minikafka.network"
+_OF_CONNECTIONS: Final = ("minikafka.network", "minikafka.security")
 _ABOUT_A_PEER: Final = "%s:%d "
-"""How the lines of that package begin when their first arguments are a peer's host and port."""
+"""How the lines of those packages begin when their first arguments are a peer's host and port."""
 
 
 class BrokerLog(logging.Handler):
@@ -25,7 +25,8 @@ class BrokerLog(logging.Handler):
         self._is_whole = False
         logging.getLogger().addHandler(self)
         logging.getLogger("asyncio").setLevel(logging.WARNING)
-        logging.getLogger(_OF_CONNECTIONS).setLevel(logging.DEBUG)
+        for name in _OF_CONNECTIONS:
+            logging.getLogger(name).setLevel(logging.DEBUG)
         logging.captureWarnings(True)
 
     def show_all(self) -> None:

@@ -1,16 +1,23 @@
-"""What an admin client can change besides topics: configs, quotas, credentials and features."""
+"""What an admin client can change besides topics: configs, quotas, credentials, ACLs, features."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
+from uuid import UUID
 
 from minikafka.metadata.features import KRAFT_VERSION
 from minikafka.metadata.image import TOPIC_RESOURCE, MetadataImage
 from minikafka.protocol.codec import decode, encode
+from minikafka.protocol.records.metadata.access_control_entry_record import (
+    AccessControlEntryRecord,
+)
 from minikafka.protocol.records.metadata.client_quota_record import ClientQuotaRecord, EntityData
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.protocol.records.metadata.remove_access_control_entry_record import (
+    RemoveAccessControlEntryRecord,
+)
 from minikafka.protocol.records.metadata.remove_user_scram_credential_record import (
     RemoveUserScramCredentialRecord,
 )
@@ -28,6 +35,7 @@ def saved_settings(image: MetadataImage) -> Settings:
         "configs": _flat(image.configs),
         "quotas": _flat(image.client_quotas),
         "credentials": {key: encode(each, 0) for key, each in image.scram_credentials.items()},
+        "acls": {key.bytes: encode(each, 0) for key, each in image.acls.items()},
         "features": {name: n for name, n in image.features.items() if name != KRAFT_VERSION},
     }
 
@@ -57,6 +65,11 @@ def restoring_records(
             yield RemoveUserScramCredentialRecord(name=name, mechanism=mechanism)
         else:
             yield decode(UserScramCredentialRecord, 0, value)[0]
+    for key, value in _changes(present["acls"], saved["acls"]):
+        if value is None:
+            yield RemoveAccessControlEntryRecord(id=UUID(bytes=key))
+        else:
+            yield decode(AccessControlEntryRecord, 0, value)[0]
     for name, level in _changes(present["features"], saved["features"]):
         yield FeatureLevelRecord(name=name, feature_level=level or 0)
 

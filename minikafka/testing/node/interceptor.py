@@ -22,7 +22,7 @@ from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.disk import FileRegion
 from minikafka.testing.ipc.shared_files import EventLog
-from minikafka.testing.ipc.specs import CLIENT_LISTENER
+from minikafka.testing.ipc.specs import CLIENT_LISTENERS
 from minikafka.testing.ipc.topic_fields import api_title
 from minikafka.testing.node.call import Call
 from minikafka.testing.node.left_over import LeftOverClients
@@ -57,7 +57,7 @@ class RequestFilters:
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
         """As `Dispatcher.handle`."""
-        if context.listener != CLIENT_LISTENER:
+        if context.listener not in CLIENT_LISTENERS:
             self._dispatcher.handle(api, context, request)
             return
         services = context.services

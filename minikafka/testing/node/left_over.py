@@ -56,6 +56,7 @@ class LeftOverClients:
         relay = self._network.relay_at(context.exchange.connection.peer)
         if relay is None:
             return []
+        relay.identify(call.client_id)
         relay.is_dormant = False
         relay.only_produces &= call.key in _OF_PRODUCERS
         if call.key == ApiKey.PRODUCE and relay.was_spared:

@@ -75,7 +75,7 @@ class Metadata:
         )
 
     def settings(self) -> object:
-        """Dynamic configs, quotas, credentials and features, for `restore`."""
+        """Dynamic configs, quotas, credentials, ACLs and features, for `restore`."""
         return saved_settings(self._image)
 
     def highest_leader_epoch(self) -> int:
@@ -107,7 +107,7 @@ class Metadata:
             replication_factor=replication_factor,
             configs=[CreatableTopicConfig(name=key, value=value) for key, value in config.items()],
         )
-        image = self._state().image
+        image = self.state().image
         if replace and (old := image.topics.get(name)) is not None:
             settings = self._services.settings
             wanted = (
@@ -122,13 +122,13 @@ class Metadata:
                 len(old.partitions[0].replicas),
                 image.topic_configs(name),
             ):
-                return await self._commit([])
+                return await self.commit([])
             self._quorum.append([RemoveTopicRecord(topic_id=old.topic_id)])
         # Decided here: a request would wait for its timeout on a controller that is cut off.
         context = ControllerRequestContext(_CREATE_VERSION, loop_time_ms())
-        decision = create_topics(self._state(), CreateTopicsRequest(topics=[topic]), context)
+        decision = create_topics(self.state(), CreateTopicsRequest(topics=[topic]), context)
         _require_created(decision.response)
-        return await self._commit(decision.records)
+        return await self.commit(decision.records)
 
     async def create_with_defaults(self, names: Sequence[str]) -> int:
         """Create those that are missing, as a client's first request would; on any node."""
@@ -143,10 +143,10 @@ class Metadata:
 
     async def elect(self, topic: str, index: int, leader: int | None) -> int:
         """Elect `leader`, or any other in-sync replica. Raises ValueError if there is none."""
-        found = self._state().image.topics[topic]
+        found = self.state().image.topics[topic]
         partition = found.partitions[index]
         if leader == partition.leader:
-            return await self._commit([])
+            return await self.commit([])
         able = [n for n in partition.isr if n != partition.leader and leader in (None, n)]
         if not able:
             raise ValueError(
@@ -155,7 +155,7 @@ class Metadata:
                 f"its in-sync replicas are {partition.isr}"
             )
         change = PartitionChangeRecord(topic_id=found.topic_id, partition_id=index, leader=able[0])
-        return await self._commit([change])
+        return await self.commit([change])
 
     async def restore(
         self,
@@ -168,7 +168,7 @@ class Metadata:
 
         `created` has ids and replicas. The topics in `emptied` keep their present configs.
         """
-        state = self._state()
+        state = self.state()
         topics = state.image.topics
         gone = [name for name in topics if name in removed or name in created]
         records: list[Any] = [RemoveTopicRecord(topic_id=topics[name].topic_id) for name in gone]
@@ -178,14 +178,17 @@ class Metadata:
             records.append(TopicRecord(name=name, topic_id=topic_id))
             records += partition_records(state, topic_id, partitions)
         records += restoring_records(state.image, settings, gone, {*emptied, *INTERNAL_TOPICS})
-        return await self._commit(records)
+        return await self.commit(records)
 
-    def _state(self) -> ControllerState:
+    def state(self) -> ControllerState:
+        """The controller's."""
         if self._controller is None or not self._quorum.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         return self._controller.state
 
-    async def _commit(self, records: Sequence[Any]) -> int:
+    async def commit(self, records: Sequence[Any]) -> int:
+        """Append these records, and wait until they are committed."""
+        self.state()  # raises on any other node
         offset = self._quorum.append(records) if records else self._quorum.log_end_offset - 1
         await self._quorum.committed(offset)
         return offset

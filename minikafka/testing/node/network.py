@@ -12,7 +12,7 @@ from typing import Any
 
 import uvloop
 
-from minikafka.testing.ipc.specs import CLIENT_LISTENER, CLIENTS, LinkFault, NodeSpec, Peer
+from minikafka.testing.ipc.specs import CLIENT_LISTENERS, CLIENTS, LinkFault, NodeSpec, Peer
 from minikafka.testing.node.relay import Relay
 
 
@@ -127,8 +127,11 @@ class NodeLoop(uvloop.Loop):
     ) -> Any:
         def accept() -> Any:
             connection = factory()
-            is_client = connection.listener == CLIENT_LISTENER
-            return self.network.relay(connection, CLIENTS) if is_client else connection
+            if connection.listener not in CLIENT_LISTENERS:
+                return connection
+            relay = self.network.relay(connection, CLIENTS)
+            relay.is_encrypted = connection.listener.endswith("SSL")
+            return relay
 
         # For a host given as text uvloop imports the IDNA codec, which takes 3 ms.
         hosts: Any = [host.encode()] if host else None

@@ -80,6 +80,7 @@ class Relay(asyncio.Protocol):
 
     `on_change` is called when it opens, when `client_id` is known, and when either end closes.
     A connection that `only_produces` may be spared by a reset, and `is_dormant` until its next use.
+    One that `is_encrypted` must be told its client id.
     """
 
     def __init__(self, inner: Any, peer: Peer, on_change: Callable[[Relay], None]) -> None:
@@ -88,7 +89,7 @@ class Relay(asyncio.Protocol):
         self.client_id: str | None = None
         self.address: tuple[object, ...] = ()
         self.has_socket = self.only_produces = True
-        self.was_spared = self.is_dormant = False
+        self.was_spared = self.is_dormant = self.is_encrypted = False
         self.inward = Direction(self._receive)
         self.outward = Direction(self._write)
         self._on_change = on_change
@@ -96,6 +97,12 @@ class Relay(asyncio.Protocol):
         self._unread: deque[memoryview] = deque()
         self._is_reading = self._is_writing = self._is_writable = True
         self._is_closing = False
+
+    def identify(self, client_id: str) -> None:
+        """A request has come; the first one names the connection."""
+        if self.client_id is None:
+            self.client_id = client_id
+            self._on_change(self)
 
     def drop(self) -> None:
         """Close both ends now, whatever is on its way."""
@@ -112,7 +119,7 @@ class Relay(asyncio.Protocol):
         self.inner.connection_made(self)
 
     def data_received(self, data: bytes) -> None:
-        if self.peer == CLIENTS and self.client_id is None:
+        if self.peer == CLIENTS and self.client_id is None and not self.is_encrypted:
             data = self._header = self._header + data
             self.client_id = _client_id(data)
             if self.client_id is None:

@@ -6,12 +6,14 @@ import socket
 import sys
 from collections.abc import Collection, Mapping
 from contextlib import ExitStack
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.settings.presets import DEV, replicated, voter_count
 from minikafka.testing.errors import ClusterError
-from minikafka.testing.ipc.specs import CLIENT_LISTENER
 from minikafka.testing.processes.options import ClusterOptions
+
+if TYPE_CHECKING:
+    from minikafka.testing.security.keys import Keys
 
 HOST: Final = "127.0.0.1"
 
@@ -64,24 +66,32 @@ def reserve_ports(nodes: Collection[int], first_port: int, until: ExitStack) -> 
 
 
 def node_config(
-    node: int, ports: Mapping[int, Ports], directory: str, options: ClusterOptions
+    node: int,
+    ports: Mapping[int, Ports],
+    directory: str,
+    options: ClusterOptions,
+    keys: Keys | None,
 ) -> dict[str, str]:
     """All settings of one node. Raises ValueError for a given one that the kit must choose."""
     own, voters = ports[node], list(ports)[: voter_count(len(ports))]
     given = dict(options.configs[node])
-    usual = f"{CLIENT_LISTENER}://{options.advertised_host}:{own.client}"
+    listener = "PLAINTEXT" if keys is None else keys.options.protocol
+    if keys is not None:
+        given = keys.broker_settings() | given
+        given["super.users"] = keys.super_users(given.get("super.users", ""))
+    usual = f"{listener}://{options.advertised_host}:{own.client}"
     advertised = given.pop("advertised.listeners", usual)
-    if "," in advertised or not advertised.upper().startswith(f"{CLIENT_LISTENER}://"):
+    if "," in advertised or not advertised.upper().startswith(f"{listener}://"):
         raise ValueError(f"advertised.listeners must be one such as {usual}, not {advertised}")
     internal = f",INTERNAL://{HOST}:{own.internal}"
     controller = f",CONTROLLER://{HOST}:{own.controller}" if node in voters else ""
     fixed = {
         "node.id": str(node),
         "process.roles": "broker,controller" if node in voters else "broker",
-        "listeners": f"{CLIENT_LISTENER}://{HOST}:{own.client}{internal}{controller}",
+        "listeners": f"{listener}://{HOST}:{own.client}{internal}{controller}",
         "advertised.listeners": advertised + internal,
-        "listener.security.protocol.map": ",".join(
-            f"{name}:PLAINTEXT" for name in (CLIENT_LISTENER, "INTERNAL", "CONTROLLER")
+        "listener.security.protocol.map": (
+            f"{listener}:{listener},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"
         ),
         "inter.broker.listener.name": "INTERNAL",
         "controller.listener.names": "CONTROLLER",

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.settings.listeners import parse_host_and_port
 from minikafka.testing.names import api_named
+from minikafka.testing.security.options import SecurityOptions
 
 Topics = Iterable[str] | Mapping[str, int | Mapping[str, Any]]
 """Names; or by name the number of partitions, or the keywords of `Cluster.create_topic`."""
@@ -27,6 +28,7 @@ class ClusterOptions(NamedTuple):
     advertised_host: str
     port: int
     fsync: bool
+    security: SecurityOptions | None
 
 
 def node_configs(

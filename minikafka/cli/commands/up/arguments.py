@@ -39,6 +39,28 @@ def parser() -> ArgumentParser:
         "addresses as one line of JSON",
     )
     found.add_argument(
+        "--security",
+        metavar="KIND",
+        help="the same with tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer, and a "
+        "file of settings for each user",
+    )
+    found.add_argument(
+        "--user",
+        dest="users",
+        action="append",
+        default=[],
+        metavar="NAME[=PASSWORD]",
+        help="for --security, besides admin; may be repeated",
+    )
+    found.add_argument(
+        "--right",
+        dest="rights",
+        action="append",
+        default=[],
+        metavar="USER:RIGHT",
+        help="for --security, such as 'alice:read,write topic orders'; may be repeated",
+    )
+    found.add_argument(
         "--http-port", type=int, metavar="PORT", help="for --faults (default: a free one)"
     )
     found.add_argument(

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from minikafka.cli.commands.up.supervisor import Supervised, Supervisor
-from minikafka.cli.commands.up.with_faults import run_with_faults
+from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.controller.activation import bootstrap_feature_records
 from minikafka.log.checkpoints import MetaProperties, uuid_text
@@ -48,8 +48,11 @@ def run(options: Namespace) -> int:
     """Start the brokers, look after them, and stop them on a signal."""
     if options.brokers < 1:
         raise UsageError(f"--brokers wants a number from 1 up, not {options.brokers}")
+    security = security_of(options)
+    options.faults |= security is not None
     if options.faults and options.data is not None:
-        raise UsageError("--faults does not go with --data: its data is temporary")
+        flag = "--faults" if security is None else "--security"
+        raise UsageError(f"{flag} does not go with --data: its data is temporary")
     if options.http_port is not None and not options.faults:
         raise UsageError("--http-port needs --faults")
     is_temporary = (options.dev or options.faults) and options.data is None
@@ -60,7 +63,7 @@ def run(options: Namespace) -> int:
     if options.faults:
         config, http_port = _overrides(options), options.http_port or 0
         return run_with_faults(
-            options.brokers, config, port=port, http_port=http_port, parent=parent
+            options.brokers, config, security, port=port, http_port=http_port, parent=parent
         )
     with ExitStack() as until_the_end:
         directory = options.data or DATA_DIRECTORY

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import signal
+from argparse import Namespace
 from collections.abc import Mapping
 
 from minikafka.cli.exits import OK, ToolError, UsageError
@@ -12,15 +13,41 @@ from minikafka.runtime.parent import call_when_orphaned
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.http_api import HttpApi
+from minikafka.testing.security.options import Security
+
+
+def security_of(options: Namespace) -> Security | None:
+    """The cluster's argument for --security, --user and --right. Raises UsageError."""
+    if options.security is None:
+        if options.users or options.rights:
+            raise UsageError("--user and --right need --security")
+        return None
+    users = {}
+    for word in options.users:
+        name, equals, password = word.partition("=")
+        users[name] = password if equals else f"{name}-secret"
+    rights: dict[str, list[str]] = {}
+    for word in options.rights:
+        user, colon, right = word.partition(":")
+        if not colon:
+            raise UsageError(f"--right wants USER:RIGHT, not {word}")
+        rights.setdefault(user, []).append(right)
+    return {"kind": options.security, "users": users, "rights": rights or None}
 
 
 def run_with_faults(
-    brokers: int, config: Mapping[str, str], *, port: int, http_port: int, parent: int | None
+    brokers: int,
+    config: Mapping[str, str],
+    security: Security | None,
+    *,
+    port: int,
+    http_port: int,
+    parent: int | None,
 ) -> int:
     """Serve until a signal comes or the process `parent` ends. UsageError, ToolError."""
     try:
         with (
-            Cluster(brokers, config=config, port=port) as cluster,
+            Cluster(brokers, config=config, security=security, port=port) as cluster,
             _listen(cluster, http_port) as api,
         ):
             asyncio.run(_serve(api, parent))

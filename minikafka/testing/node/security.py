@@ -1,0 +1,117 @@
+"""The security of a node's clients: passwords and ACLs in the metadata, and its listener's keys."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from minikafka.controller.scram_credentials import credential_record
+from minikafka.metadata.image import BROKER_RESOURCE
+from minikafka.protocol.acls import WILDCARD, PermissionType
+from minikafka.protocol.records.metadata.access_control_entry_record import (
+    AccessControlEntryRecord,
+)
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.records.metadata.remove_access_control_entry_record import (
+    RemoveAccessControlEntryRecord,
+)
+from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.entropy import random_source
+from minikafka.services.node_services import BrokerServices
+from minikafka.testing.ipc.specs import CLIENT_LISTENERS
+from minikafka.testing.node.metadata import Metadata
+from minikafka.testing.security.options import Acl
+
+_CENTURY_MS: Final = 100 * 365 * 86_400_000
+
+
+class SecurityMetadata:
+    """For the active controller, as the changes of `Metadata` are."""
+
+    def __init__(self, metadata: Metadata) -> None:
+        self._metadata = metadata
+
+    async def set_scram(self, mechanism: str, passwords: Mapping[str, str]) -> int:
+        """These users have these passwords."""
+        scram, salt, records = SCRAM_BY_NAME[mechanism], random_source().randbytes(16), []
+        for user, password in passwords.items():
+            salted = scram.salted_password(password.encode(), salt, MIN_ITERATIONS)
+            records.append(credential_record(user, scram.number, salt, salted, MIN_ITERATIONS))
+        return await self._metadata.commit(records)
+
+    async def set_config(self, key: str, value: str) -> int:
+        """A setting that each broker has for itself."""
+        return await self._metadata.commit(
+            [
+                ConfigRecord(
+                    resource_type=BROKER_RESOURCE, resource_name=str(node), name=key, value=value
+                )
+                for node in self._metadata.state().image.brokers
+            ]
+        )
+
+    async def set_acls(self, present: Iterable[Any], absent: Iterable[Any]) -> int:
+        """These `Acl`s exist, and those do not."""
+        state = self._metadata.state()
+        ids = {
+            Acl(
+                each.principal.removeprefix("User:"),
+                each.operation,
+                each.resource_type,
+                each.pattern_type,
+                each.resource_name,
+            ): each.id
+            for each in state.image.acls.values()
+            if (each.host, each.permission_type) == (WILDCARD, PermissionType.ALLOW)
+        }
+        records: list[Any] = [
+            RemoveAccessControlEntryRecord(id=ids[acl]) for acl in absent if acl in ids
+        ]
+        records += [
+            AccessControlEntryRecord(
+                id=state.new_uuid(),
+                resource_type=acl.resource_type,
+                resource_name=acl.name,
+                pattern_type=acl.pattern_type,
+                principal=f"User:{acl.user}",
+                host=WILDCARD,
+                operation=acl.operation,
+                permission_type=PermissionType.ALLOW,
+            )
+            for acl in map(Acl._make, dict.fromkeys(present))
+            if acl not in ids
+        ]
+        return await self._metadata.commit(records)
+
+
+class ClientListener:
+    """Its commands may come before the broker has started. Tokens are judged by a clock of its
+    own, since those of the clients that make them do not follow `advance`.
+    """
+
+    def __init__(self) -> None:
+        self._clock = WallClock()
+        self._services: BrokerServices | None = None
+
+    def attach(self, services: BrokerServices) -> None:
+        """The broker is about to serve."""
+        self._services = services
+        for listener in services.settings.listeners:
+            sasl = services.security.of_listener(listener).sasl
+            if sasl is not None and "OAUTHBEARER" in sasl.mechanisms:
+                sasl.wall_clock = self._clock
+
+    def expire_tokens(self, are_expired: bool) -> None:
+        """Whether every token counts as expired."""
+        self._clock.offset_ms = _CENTURY_MS if are_expired else 0
+
+    def read_keys(self, renewal_count: int) -> None:
+        """The key store has been replaced once more."""
+        if (services := self._services) is None:
+            return
+        for listener in services.settings.listeners:
+            tls = services.security.of_listener(listener).tls
+            if tls is not None and listener.name in CLIENT_LISTENERS:
+                key = f"listener.name.{listener.name.lower()}.ssl.keystore.location"
+                tls.reconfigure(services.settings, [key])

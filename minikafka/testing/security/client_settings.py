@@ -1,0 +1,163 @@
+"""The settings with which each client library reaches a test cluster as one of its users."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Callable, Mapping
+from importlib import import_module
+from importlib.util import find_spec
+from typing import Any, Final, NamedTuple
+
+from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.testing.other_tools import real_time_ns
+from minikafka.testing.security.keys import Keys, jaas_entry
+
+Settings = dict[str, Any]
+
+PLAIN_DATA: Final = ("java", "librdkafka", "confluent-kafka")
+"""The clients whose settings are all text."""
+_SUBJECT: Final = "unsecuredLoginStringClaim_sub"
+
+
+class _Login(NamedTuple):
+    """All fields but the first are None where the cluster has no such thing."""
+
+    protocol: str = "PLAINTEXT"
+    ca_file: str | None = None
+    key_file: str | None = None
+    mechanism: str | None = None
+    user: str | None = None
+    password: str | None = None
+    token_user: str | None = None
+
+    def token(self) -> str:
+        """An unsigned token that lasts an hour."""
+        assert self.token_user is not None, "the mechanism is OAUTHBEARER"
+        return UnsecuredLogin({_SUBJECT: self.token_user}).token(real_time_ns() // 1_000_000)
+
+
+def client_settings(
+    client: str, bootstrap: str, keys: Keys | None, user: str, password: str | None = None
+) -> Settings:
+    """`password` replaces the user's first one. Raises ValueError."""
+    if client not in _CLIENTS:
+        raise ValueError(f"there are settings for {', '.join(_CLIENTS)}, not for {client!r}")
+    login = _Login() if keys is None else _login(keys, user, password)
+    settings = _CLIENTS[client](bootstrap, login)
+    return {key: value for key, value in settings.items() if value is not None}
+
+
+def as_properties_file(settings: Mapping[str, str]) -> bytes:
+    """For the `--command-config` of Kafka's tools, which read Latin-1 with escapes."""
+    lines = []
+    for key, value in settings.items():
+        data = value.replace("\\", "\\\\").encode("utf-16-be")
+        units = (int.from_bytes(data[at : at + 2]) for at in range(0, len(data), 2))
+        lines.append(f"{key}=" + "".join(chr(u) if u < 127 else f"\\u{u:04x}" for u in units))
+    return "\n".join([*lines, ""]).encode()
+
+
+def _login(keys: Keys, user: str, password: str | None) -> _Login:
+    options = keys.options
+    options.require_user(user)
+    ca_file = keys.ca_file if options.has_tls else None
+    key_file = keys.key_file(user) if options.kind == "mtls" else None
+    login = _Login(options.protocol, ca_file, key_file, options.mechanism)
+    if options.mechanism == "OAUTHBEARER":
+        return login._replace(token_user=user)
+    if options.mechanism is not None:
+        password = options.passwords[user] if password is None else password
+        return login._replace(user=user, password=password)
+    return login
+
+
+def _sdk(bootstrap: str, login: _Login) -> Settings:
+    """Without the address, which comes before a consumer's topics."""
+    return {
+        "security_protocol": login.protocol,
+        "ssl_cafile": login.ca_file,
+        "ssl_certfile": login.key_file,
+        "sasl_mechanism": login.mechanism,
+        "sasl_username": login.user,
+        "sasl_password": login.password,
+        "sasl_token_provider": login.token if login.token_user else None,
+    }
+
+
+def _librdkafka(bootstrap: str, login: _Login) -> Settings:
+    return {
+        "bootstrap.servers": bootstrap,
+        "security.protocol": login.protocol,
+        "ssl.ca.location": login.ca_file,
+        "ssl.certificate.location": login.key_file,
+        "ssl.key.location": login.key_file,
+        "sasl.mechanism": login.mechanism,
+        "sasl.username": login.user,
+        "sasl.password": login.password,
+        "enable.sasl.oauthbearer.unsecure.jwt": login.token_user and "true",
+        "sasl.oauthbearer.config": login.token_user and f"principal={login.token_user}",
+    }
+
+
+def _java(bootstrap: str, login: _Login) -> Settings:
+    given = {"username": login.user, "password": login.password, _SUBJECT: login.token_user}
+    options = {key: value for key, value in given.items() if value is not None}
+    return {
+        "bootstrap.servers": bootstrap,
+        "security.protocol": login.protocol,
+        "ssl.truststore.type": login.ca_file and "PEM",
+        "ssl.truststore.location": login.ca_file,
+        "ssl.keystore.type": login.key_file and "PEM",
+        "ssl.keystore.location": login.key_file,
+        "sasl.mechanism": login.mechanism,
+        "sasl.jaas.config": login.mechanism and jaas_entry(login.mechanism, options),
+    }
+
+
+def _kafka_python(bootstrap: str, login: _Login) -> Settings:
+    provider = None
+    if login.token_user:
+        module = "kafka.net.sasl.oauth" if find_spec("kafka.net") else "kafka.sasl.oauth"
+        provider = _token_provider(module, lambda self: login.token())
+    return _python_client(bootstrap, login, provider)
+
+
+def _aiokafka(bootstrap: str, login: _Login) -> Settings:
+    async def token(self: object) -> str:
+        return login.token()
+
+    provider = _token_provider("aiokafka.abc", token) if login.token_user else None
+    return _python_client(bootstrap, login, provider)
+
+
+def _python_client(bootstrap: str, login: _Login, token_provider: object) -> Settings:
+    context = None
+    if login.ca_file is not None:
+        context = ssl.create_default_context(cafile=login.ca_file)
+        if login.key_file is not None:
+            context.load_cert_chain(login.key_file)
+    return {
+        "bootstrap_servers": bootstrap,
+        "security_protocol": login.protocol,
+        "ssl_context": context,
+        "sasl_mechanism": login.mechanism,
+        "sasl_plain_username": login.user,
+        "sasl_plain_password": login.password,
+        "sasl_oauth_token_provider": token_provider,
+    }
+
+
+def _token_provider(module: str, token: Callable[[Any], object]) -> object:
+    """Both libraries insist on an instance of their own abstract class."""
+    abstract = import_module(module).AbstractTokenProvider
+    return type(abstract)("TokenProvider", (abstract,), {"token": token})()
+
+
+_CLIENTS: Final = {
+    "sdk": _sdk,
+    "confluent-kafka": _librdkafka,
+    "librdkafka": _librdkafka,
+    "aiokafka": _aiokafka,
+    "kafka-python": _kafka_python,
+    "java": _java,
+}

@@ -1,0 +1,103 @@
+"""The files of a secured cluster, and the settings by which its brokers use them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from minikafka.extras import install_hint
+from minikafka.settings.authorizer import STANDARD_AUTHORIZER
+from minikafka.settings.sasl import JAVA_PACKAGE
+from minikafka.testing.errors import ClusterError
+from minikafka.testing.other_tools import real_import, real_os
+from minikafka.testing.security.options import ADMIN, SecurityOptions
+
+if TYPE_CHECKING:
+    from minikafka.testing.security.authority import Authority
+
+_LOGIN_MODULES: Final = {
+    "PLAIN": "plain.PlainLoginModule",
+    "SCRAM": "scram.ScramLoginModule",
+    "OAUTHBEARER": "oauthbearer.OAuthBearerLoginModule",
+}
+
+
+class Keys:
+    """Owns `directory`, which only this user may read, and the authority. Raises ClusterError."""
+
+    def __init__(self, options: SecurityOptions, directory: str, host: str) -> None:
+        self.options = options
+        self.directory = f"{directory}/security"
+        self.ca_file = f"{self.directory}/ca.pem"
+        self._hosts = (host, "127.0.0.1", "localhost")
+        real_os.mkdir(self.directory, 0o700)
+        if options.has_tls:
+            self._authority = _new_authority()
+            self.write(self.ca_file, self._authority.certificate)
+            for user in (None, *(options.passwords if options.kind == "mtls" else ())):
+                self.issue(user, is_expired=False)
+
+    def key_file(self, user: str | None) -> str:
+        """The key and certificate of a user, or with None of the brokers."""
+        return f"{self.directory}/{'broker' if user is None else f'user-{user}'}.pem"
+
+    def issue(self, user: str | None, *, is_expired: bool) -> None:
+        """Replace that file."""
+        hosts = self._hosts if user is None else ()
+        pem = self._authority.issue(user or "broker", hosts, is_expired=is_expired)
+        self.write(self.key_file(user), pem)
+
+    @staticmethod
+    def write(path: str, content: bytes) -> None:
+        """Replace a file at once, so that nobody reads half of it."""
+        flags = real_os.O_WRONLY | real_os.O_CREAT | real_os.O_TRUNC
+        descriptor = real_os.open(f"{path}.new", flags, 0o600)
+        try:
+            real_os.write(descriptor, content)
+        finally:
+            real_os.close(descriptor)
+        real_os.rename(f"{path}.new", path)
+
+    def broker_settings(self) -> dict[str, str]:
+        """A test's own settings win over these, as far as Kafka's prefixes let them."""
+        options, settings = self.options, {}
+        if options.has_tls:
+            settings["ssl.keystore.location"] = self.key_file(None)
+        if options.kind == "mtls":
+            settings["ssl.truststore.location"] = self.ca_file
+            settings["ssl.client.auth"] = "required"
+            settings["ssl.principal.mapping.rules"] = "RULE:^CN=([^,]*)$/$1/,DEFAULT"
+        if options.mechanism is not None:
+            settings["sasl.enabled.mechanisms"] = options.mechanism
+            settings.update([self.listener_jaas(options.passwords)])
+        if options.acls is not None:
+            settings["authorizer.class.name"] = STANDARD_AUTHORIZER
+        return settings
+
+    def super_users(self, given: str) -> str:
+        """The setting `super.users`, with those that a test has named."""
+        nodes = [] if self.options.kind == "tls" else ["User:ANONYMOUS", f"User:{ADMIN}"]
+        return ";".join(filter(None, [*nodes, given]))
+
+    def listener_jaas(self, passwords: Mapping[str, str]) -> tuple[str, str]:
+        """The key and value of the listener's JAAS entry; that of PLAIN has the passwords."""
+        options = self.options
+        assert options.mechanism is not None, "the listener has logins"
+        users = {f"user_{user}": password for user, password in passwords.items()}
+        key = f"listener.name.{options.protocol}.{options.mechanism}.sasl.jaas.config".lower()
+        return key, jaas_entry(options.mechanism, users if options.mechanism == "PLAIN" else {})
+
+
+def jaas_entry(mechanism: str, options: Mapping[str, str]) -> str:
+    """A value for `sasl.jaas.config`."""
+    quoted = {key: text.replace("\\", "\\\\").replace('"', '\\"') for key, text in options.items()}
+    pairs = "".join(f' {key}="{text}"' for key, text in quoted.items())
+    return f"{JAVA_PACKAGE}{_LOGIN_MODULES[mechanism.partition('-')[0]]} required{pairs};"
+
+
+def _new_authority() -> Authority:
+    try:
+        authority: Authority = real_import("minikafka.testing.security.authority").Authority()
+    except ImportError:
+        raise ClusterError(f"a test cluster with TLS needs {install_hint('security')}") from None
+    return authority

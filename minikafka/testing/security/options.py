@@ -1,0 +1,131 @@
+"""The argument `security` of a cluster, checked and in one spelling."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from minikafka.protocol.acls import CLUSTER_NAME, AclOperation, PatternType, ResourceType
+
+Security = str | Mapping[str, Any]
+"""One of `KINDS`; or a dict of `kind` and any of `tls`, `users` and `rights`."""
+
+ADMIN: Final = "admin"
+"""A user that every cluster with logins has, and who may do everything."""
+KINDS: Final = ("tls", "mtls", "plain", "scram-sha-256", "scram-sha-512", "oauthbearer")
+_KEYS: Final = ("kind", "tls", "users", "rights")
+
+
+class Acl(NamedTuple):
+    """An operation that a user is allowed, in the codes of the wire."""
+
+    user: str
+    operation: int
+    resource_type: int
+    pattern_type: int
+    name: str
+
+
+class SecurityOptions(NamedTuple):
+    """`passwords` has every user. With `acls` None there is no authorizer."""
+
+    kind: str
+    has_tls: bool
+    passwords: Mapping[str, str]
+    acls: frozenset[Acl] | None
+
+    @property
+    def mechanism(self) -> str | None:
+        """That of SASL, if there is one."""
+        return None if self.kind in ("tls", "mtls") else self.kind.upper()
+
+    @property
+    def protocol(self) -> str:
+        """The security protocol, which also names the clients' listener."""
+        if self.mechanism is None:
+            return "SSL"
+        return "SASL_SSL" if self.has_tls else "SASL_PLAINTEXT"
+
+    def require_user(self, user: str) -> str:
+        """`user`, if it is one. Raises ValueError."""
+        if user not in self.passwords:
+            raise ValueError(f"there is no user {user!r}; there are {list(self.passwords)}")
+        return user
+
+
+def security_options(given: Security | None) -> SecurityOptions | None:
+    """Raises ValueError."""
+    if given is None:
+        return None
+    fields: Mapping[str, Any] = given if isinstance(given, Mapping) else {"kind": given}
+    if unknown := sorted(fields.keys() - _KEYS):
+        raise ValueError(f"security has no {unknown[0]!r}; it has {', '.join(_KEYS)}")
+    kind = str(fields.get("kind")).lower()
+    kind = "scram-sha-512" if kind == "scram" else kind
+    if kind not in KINDS:
+        raise ValueError(f"security is one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
+    has_tls, rights = fields.get("tls", True), fields.get("rights")
+    if not isinstance(has_tls, bool) or (kind in ("tls", "mtls") and not has_tls):
+        raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
+    if kind == "tls" and (fields.get("users") or rights is not None):
+        raise ValueError("security tls knows nobody by name: users and rights need mtls or a login")
+    if not isinstance(rights, Mapping | None):
+        raise ValueError(f"rights wants a dict of lists by user, not {rights!r}")
+    acls = [acl for user, own in (rights or {}).items() for acl in parse_rights(user, own)]
+    passwords = _passwords(fields.get("users") or (), rights or ())
+    return SecurityOptions(kind, has_tls, passwords, None if rights is None else frozenset(acls))
+
+
+def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
+    names = [ADMIN, *_as_list(users), *others]
+    for name in names:
+        if not (isinstance(name, str) and re.fullmatch(r"\w[\w.-]{0,63}", name, re.ASCII)):
+            raise ValueError(f"a user's name has letters, digits, _, . and -, not {name!r}")
+        if name == "ANONYMOUS":
+            raise ValueError("ANONYMOUS is what the nodes are to each other, and no user")
+    given = users if isinstance(users, Mapping) else {}
+    return {name: require_password(given.get(name, f"{name}-secret")) for name in names}
+
+
+def require_password(password: object) -> str:
+    """`password`, if every client can send it. Raises ValueError."""
+    if not (isinstance(password, str) and password and password.isprintable()):
+        raise ValueError("a password is a text of printable characters")
+    return password
+
+
+def parse_rights(user: str, rights: Iterable[str]) -> list[Acl]:
+    """Texts such as "read,write topic orders", "read group billing-*" or "describe cluster".
+
+    Raises ValueError.
+    """
+    if user == ADMIN:
+        raise ValueError(f"{ADMIN} is a super user, whose rights cannot be chosen")
+    return [acl for right in _as_list(rights) for acl in _parse_right(user, right)]
+
+
+def _parse_right(user: str, right: str) -> list[Acl]:
+    words = str(right).split(maxsplit=2)
+    if [word.lower() for word in words[1:]] == ["cluster"]:
+        words.append(CLUSTER_NAME)
+    if len(words) != 3:
+        raise ValueError(f'a right is such as "read,write topic orders", not {right!r}')
+    resource, name = _code(ResourceType, words[1]), words[2]
+    is_prefix = name.endswith("*") and name != "*"
+    pattern = PatternType.PREFIXED if is_prefix else PatternType.LITERAL
+    name = name[:-1] if is_prefix else name
+    operations = [_code(AclOperation, word) for word in words[0].split(",")]
+    return [Acl(user, operation, resource, pattern.value, name) for operation in operations]
+
+
+def _code(kind: type[AclOperation] | type[ResourceType], word: str) -> int:
+    codes = {name.lower(): each.value for name, each in kind.__members__.items() if name != "ANY"}
+    found = codes.get(word.lower().replace("-", "_"))
+    if found is None:
+        raise ValueError(f"{word!r} in a right is none of {', '.join(codes)}")
+    return found
+
+
+def _as_list(texts: Iterable[str]) -> list[str]:
+    return [texts] if isinstance(texts, str) else list(texts)

@@ -1,0 +1,169 @@
+"""Clusters with `security`: each kind with every Python client, and its faults."""
+
+import json
+import stat
+from contextlib import closing
+from pathlib import Path
+
+import confluent_kafka
+import pytest
+from aiokafka import AIOKafkaProducer
+from testing.foreign_clients import PATIENCE_S, until
+from testing.projects import ROOT, Project
+
+from minikafka.testing import Cluster, connect
+from minikafka_client import Admin, AuthenticationError, AuthorizationError, Producer
+
+RIGHTS = {"alice": ["write topic orders", "describe,write topic logs-*"]}
+USERS = {"alice": 'a "b" \\ ü'}
+KINDS = ["mtls", "plain", "scram-sha-256", "oauthbearer"]
+MARKED = """
+import pytest
+
+@pytest.mark.kafka(security={"rights": {"alice": "read topic a"}})
+def test_it(kafka, kafka_topic, kafka_producer, kafka_consumer):
+    kafka_producer.send(kafka_topic, b"hello")
+    assert next(iter(kafka_consumer)).value == b"hello"
+    assert kafka.client_settings("java", "alice")["sasl.mechanism"] == "SCRAM-SHA-512"
+"""
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of kafka-python
+
+
+def secured(launcher, kind, brokers=1, **more):
+    security = {"kind": kind, "users": USERS, "rights": RIGHTS, **more}
+    config = {"connection.failed.authentication.delay.ms": 0}
+    return Cluster(brokers, launcher=launcher, config=config, topics="orders", security=security)
+
+
+def send(cluster, topic="orders", user="alice", **login):
+    settings = cluster.client_settings("sdk", user, **login)
+    with connect(Producer, cluster.bootstrap, client_id=user, **settings) as producer:
+        return producer.send(topic, b"sdk")
+
+
+def modes(directory):
+    return {stat.S_IMODE(each.stat().st_mode) for each in (directory, *directory.iterdir())}
+
+
+def texts(cluster, kind):
+    return " ".join(event.text for event in cluster.events() if event.kind == kind)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+async def test_every_client_gets_in_and_has_the_rights_of_its_user(launcher, kind):
+    from kafka import KafkaProducer  # its import warns
+
+    async with secured(launcher, kind) as cluster:
+        settings = cluster.client_settings("sdk", "alice")
+        async with connect(Producer, cluster.bootstrap, **settings) as producer:
+            await producer.send("orders", b"sdk")
+            await producer.send(cluster.create_topic("logs-1"), b"by its prefix")
+            with pytest.raises(AuthorizationError):
+                await producer.send(cluster.create_topic("salaries"), b"refused")
+        async with AIOKafkaProducer(**cluster.client_settings("aiokafka", "alice")) as second:
+            await second.send_and_wait("orders", b"aiokafka")
+        with closing(KafkaProducer(**cluster.client_settings("kafka-python", "alice"))) as third:
+            third.send("orders", b"kafka-python").get(PATIENCE_S)
+        fourth = confluent_kafka.Producer(cluster.client_settings("confluent-kafka", "alice"))
+        fourth.produce("orders", b"librdkafka")
+        assert fourth.flush(PATIENCE_S) == 0
+        del fourth
+        cluster.assert_values("orders", ["sdk", "aiokafka", "kafka-python", "librdkafka"])
+        assert modes(Path(cluster.keys.directory)) == {0o700, 0o600}
+
+
+@pytest.mark.parametrize("kind", ["plain", "scram"])
+def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
+    with secured(launcher, kind, tls=False) as cluster:
+        first = cluster.faults.change_password("alice", "first")
+        cluster.faults.change_password("alice", "second")
+        first.end()
+        cluster.faults.restart(1)
+        with pytest.raises(AuthenticationError):
+            send(cluster)
+        until(lambda: "authentication failed" in texts(cluster, "connection"))
+        send(cluster, password="second")
+        cluster.reset()
+        send(cluster)
+
+
+def test_rights_and_the_other_faults_on_three_nodes(launcher):
+    with secured(launcher, "mtls", 3) as cluster:
+        with cluster.faults.revoke("alice", "write topic orders"):
+            with pytest.raises(AuthorizationError):
+                send(cluster)
+            send(cluster, user="admin")
+        with (
+            cluster.faults.error(
+                "Produce", "NOT_ENOUGH_REPLICAS", client="alice", count=1
+            ) as fault,
+            cluster.faults.kill(cluster.leader("orders")),
+        ):
+            assert (send(cluster).offset, fault.hits) == (1, 1)
+        cluster.faults.revoke("alice")
+        with connect(Admin, cluster.bootstrap, **cluster.client_settings("sdk")):
+            assert cluster.reset() == ["minikafka-admin"]
+        assert send(cluster).offset == 0
+        with cluster.faults.expire_certificate("alice"), pytest.raises(AuthenticationError):
+            send(cluster)
+        until(lambda: "expired" in texts(cluster, "connection"))
+        send(cluster)
+
+
+def test_the_brokers_certificate_expires(launcher):
+    with Cluster(launcher=launcher, security="tls") as cluster:
+        cluster.faults.expire_certificate()
+        with pytest.raises(AuthenticationError, match="expired"):
+            send(cluster, user="admin")
+        cluster.faults.end_all()
+        send(cluster, user="admin")
+        with pytest.raises(ValueError, match="no passwords"):
+            cluster.faults.change_password("admin")
+
+
+def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
+    with secured(launcher, "oauthbearer", tls=False) as cluster:
+        with cluster.faults.expire_tokens(), pytest.raises(AuthenticationError):
+            send(cluster)
+        until(lambda: "has expired" in texts(cluster, "connection"))
+        cluster.advance("1d")
+        send(cluster)
+
+
+@pytest.mark.parametrize(
+    ("security", "said"),
+    [
+        ("kerberos", "one of tls, mtls"),
+        ({"kind": "plain", "user": "a"}, "has no 'user'"),
+        ({"kind": "mtls", "tls": False}, "cannot have tls=False"),
+        ({"kind": "tls", "rights": {}}, "knows nobody"),
+        ({"kind": "plain", "users": ["../a"]}, "a user's name"),
+        ({"kind": "plain", "users": ["ANONYMOUS"]}, "no user"),
+        ({"kind": "plain", "rights": {"a": ["read orders"]}}, "a right is such as"),
+        ({"kind": "plain", "rights": {"a": ["eat topic t"]}}, "'eat' in a right"),
+    ],
+)
+def test_wrong_options_are_explained(security, said):
+    with pytest.raises(ValueError, match=said):
+        Cluster(security=security)
+
+
+def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
+    project = Project(tmp_path)
+    command = project.pytest("--minikafka-security=scram", project.write("test_it.py", MARKED))
+    section = (ROOT / "docs/testing.md").read_text().partition("## TLS, logins and rights")[2]
+    command.append(project.write("test_manual.py", section.split("```")[1].removeprefix("python")))
+    assert "2 passed" in project.run(*command)
+
+
+def test_up_writes_the_settings_of_its_users(tmp_path):
+    project = Project(tmp_path)
+    words = ("up", "--brokers=1", "--port=0", "--security=plain", "--user=bob=ü\\")
+    with project.start(project.python, "-m", "minikafka", *words, "--right=bob:all cluster") as up:
+        try:
+            ready = json.loads(up.stdout.readline())
+            settings = Path(ready["properties"]["bob"]).read_text()
+        finally:
+            up.terminate()
+    assert f"bootstrap.servers={ready['bootstrap']}\nsecurity.protocol=SASL_SSL\n" in settings
+    assert r'username="bob" password="\u00fc\\\\";' in settings
