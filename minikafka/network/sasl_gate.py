@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from minikafka.network.request_receiver import RequestReceiver, RequestServer
     from minikafka.security.sasl.listener import SaslListener
 
+logger = logging.getLogger(__name__)
+
 LOGIN_TIMEOUT_S: Final = 30.0
 PENDING_MAX: Final = 10_000
 PENDING_MAX_BYTES: Final = 16 << 20
@@ -98,9 +100,11 @@ class SaslGate:
         if reply is None:
             server.serve(exchange, frame)
         elif reply.refusal is not None:
+            where = *self._connection.peer, self._connection.listener
+            logger.info("%s:%d on %s: authentication failed: %s", *where, reply.refusal)
             # The exchange stays open meanwhile, and so nothing behind it is looked at.
             delay_s = self._listener.failure_delay_ms / 1000
-            server.loop.call_later(delay_s, self._refuse, exchange, reply.frame, reply.refusal)
+            server.loop.call_later(delay_s, self._refuse, exchange, reply.frame)
         else:
             self.frame_max_bytes = self._frame_limit()
             if authenticator.has_session:
@@ -125,10 +129,7 @@ class SaslGate:
         if self._authenticator.session_end_ms == float("inf"):
             self._receiver.gate = None
 
-    def _refuse(self, exchange: Exchange, frame: bytes | None, reason: str) -> None:
-        connection = self._connection
+    def _refuse(self, exchange: Exchange, frame: bytes | None) -> None:
         if frame is not None:
             exchange.answer([frame])
-        # Who has left without waiting for the answer is in the log all the same.
-        end = connection.abort if connection.closed else connection.close
-        end(f"authentication failed: {reason}")
+        self._connection.close("its login was refused", logging.DEBUG)

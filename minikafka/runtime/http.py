@@ -19,7 +19,7 @@ _BODY_MAX_BYTES: Final = 1 << 20
 
 
 class HttpRequest(NamedTuple):
-    """A GET, or with a `body` a POST. Without `tls`, https trusts the system's authorities."""
+    """A GET, or with a `body` a POST. `tls` is for https."""
 
     url: str
     headers: Mapping[str, str]
@@ -57,7 +57,7 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
     deadline = time.monotonic() + timeout_s
     address = url.netloc.rpartition("@")[2]
     if url.scheme == "https":
-        tls = request.tls or ssl.create_default_context()
+        tls = request.tls
         connection: HTTPConnection = HTTPSConnection(address, timeout=timeout_s, context=tls)
     else:
         connection = HTTPConnection(address, timeout=timeout_s)

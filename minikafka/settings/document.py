@@ -17,6 +17,7 @@ from minikafka.settings.presets import DEV
 from minikafka.settings.quorum import QuorumSettings
 from minikafka.settings.replication import ReplicationSettings
 from minikafka.settings.resources import client_metrics_settings, group_settings, limits
+from minikafka.settings.sasl import SaslSettings
 from minikafka.settings.server import ServerSettings
 from minikafka.settings.ssl import SslSettings
 from minikafka.settings.topic import TopicSettings
@@ -39,7 +40,8 @@ keys of Apache Kafka 4.3; a `server.properties` written for Kafka works as it is
   underscore, `___` for a hyphen, as in the image apache/kafka. `KAFKA_HOME`, `KAFKA_*_OPTS`,
   `KAFKA_CLUSTER_ID` and the like are ignored. `CLUSTER_ID` is the cluster that empty directories
   are formatted for, where `--cluster-id` does not say. `KAFKA_SSL_…_FILENAME` and `…_CREDENTIALS`
-  name [stores and their passwords](security.md#stores).
+  name [stores and their passwords](security.md#stores). Of `KAFKA_OPTS` only the `-D` options
+  [for SASL](security.md#sasl) are read.
 - **Values from elsewhere**: with `config.providers=env,file,dir` and Kafka's class for each, as in
   `config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider`, values
   take `${env:NAME}`, `${file:PATH:KEY}` from a properties file and `${dir:PATH:NAME}`, a whole
@@ -74,6 +76,7 @@ _SECTIONS: Final = (
     ("The node and its topics", ServerSettings),
     ("Listeners and connections", ListenerSettings),
     ("TLS", SslSettings),
+    ("Logins and delegation tokens", SaslSettings),
     ("The metadata quorum", QuorumSettings),
     ("Logs", LogSettings),
     ("Replication and fetching", ReplicationSettings),

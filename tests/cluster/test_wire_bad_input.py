@@ -15,9 +15,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, Software, target
+from harness.broker import RunningBroker, Software, free_port, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, framed
 from long_runs.robustness import process
+from long_runs.robustness.logins import LoginStorm, broker_with_sasl
 from long_runs.robustness.trial import Trial, serve_normally
 
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -62,6 +63,15 @@ def test_five_thousand_bad_requests(tmp_path: Path) -> None:
         assert outcomes["answered"] > 1000
         assert outcomes["closed"] > 1000
         assert len(trial.storm.errors) > 20
+
+
+def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
+    sasl_port = free_port()
+    with broker_with_sasl(tmp_path, sasl_port) as broker:
+        trial = Trial(broker, SEED, LoginStorm(broker, SEED, sasl_port))
+        assert list(trial.steps(1000))[-1:] == [1000], trial.faults()
+        assert trial.faults() == []
+        assert trial.storm.outcomes["answered"] > 1000
 
 
 @pytest.mark.parametrize("size", [2**31 - 1, 104_857_601, 0, -1, -(2**31)])

@@ -41,7 +41,7 @@ OF_LOGINS = {
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
 }
-"""They need listeners with SASL, which `simulation/sasl` has."""
+"""They need listeners with SASL, which the tests in `simulation/sasl` and `unit/security` have."""
 OF_RIGHTS = set(AuthorizerSettings.declarations)
 """They need several principals, which `simulation/rights` has."""
 OF_TLS = SslSettings.declarations.keys()
@@ -77,6 +77,10 @@ def test_none_is_forgotten():
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")
         assert key in (Path(__file__).parents[1] / file).read_text().replace("_", ".")
+    tests = Path(__file__).parents[1]
+    files = [*tests.glob("simulation/sasl/*.py"), *tests.glob("unit/security/*.py")]
+    of_logins = "".join(file.read_text() for file in files)
+    assert [key for key in OF_LOGINS if key not in of_logins] == []
 
 
 def test_every_probe_runs_on_processes():

@@ -46,8 +46,6 @@ class NodeSasl:
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
         """The logins that this listener takes."""
-        if name in self._listeners:
-            return self._listeners[name]
         listener = self._listeners[name] = SaslListener(
             self._offered(settings, name),
             max_receive_bytes=settings.of_listener(name, "sasl.server.max.receive.size"),

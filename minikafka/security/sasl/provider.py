@@ -4,13 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote, urlsplit
 
 from minikafka.runtime.http import HttpRequest, send
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.tls.config import ssl_config_of
+from minikafka.security.tls.contexts import SslContexts
+from minikafka.security.tls.stores import read_stores
+from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.declare import SettingError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from ssl import SSLContext
 
     from minikafka.security.sasl.configuration import MechanismConfig
 
@@ -22,7 +29,7 @@ class Endpoint:
     """`path` is None unless it is a file; `shown` is the URL without what may be secret in it."""
 
     def __init__(self, config: MechanismConfig, key: str) -> None:
-        """SecurityConfigError: `key` has no URL."""
+        """SecurityConfigError: `key` has no URL, or a store cannot be read."""
         self._url: str = config.value(key) or ""
         try:
             parts = urlsplit(self._url)
@@ -31,6 +38,7 @@ class Endpoint:
         if parts.scheme != "file" and not (parts.scheme in ("http", "https") and parts.hostname):
             raise config.error(f"{key} must be set to a URL with http:, https: or file:")
         self.path = Path(unquote(parts.path)) if parts.scheme == "file" else None
+        self._tls = _tls_context(config) if parts.scheme == "https" else None
         self.shown = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
 
     async def ask(
@@ -49,7 +57,7 @@ class Endpoint:
             return self.path.read_bytes()
         loop = asyncio.get_running_loop()
         deadline = loop.time() + patience_s
-        request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body)
+        request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body, self._tls)
         while True:
             try:
                 status, content = await send(request)
@@ -64,3 +72,17 @@ class Endpoint:
                 raise failure
             await asyncio.sleep(pause_s)
             backoff_s *= 2
+
+
+def _tls_context(config: MechanismConfig) -> SSLContext:
+    """By the `ssl.…` options of the JAAS entry, as in Kafka, and not by the listener's settings."""
+
+    def value(key: str) -> Any:
+        declared, text = BrokerSettings.declarations[key], config.options.get(key)
+        return declared.default if text is None else declared.parse(text)
+
+    try:
+        ssl_config = ssl_config_of(value)
+        return SslContexts(ssl_config, read_stores(ssl_config)).client
+    except (SecurityConfigError, SettingError) as error:
+        raise config.error(f"in the JAAS entry, {error}") from None

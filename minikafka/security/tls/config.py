@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from minikafka.settings.broker import BrokerSettings
 
 
@@ -53,6 +55,11 @@ def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslCon
     own_key = f"listener.name.{listener.lower()}.ssl.client.auth"
     if protocol == "SASL_SSL" and own_key not in settings.originals:
         client_auth = "none"  # KIP-684: the general key was never meant for these
+    return ssl_config_of(value, client_auth)
+
+
+def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> SslConfig:
+    """`value` gives that of a key."""
     return SslConfig(
         keystore_location=value("ssl.keystore.location") or None,
         keystore_password=value("ssl.keystore.password") or None,

@@ -21,10 +21,10 @@ PATIENCE_S = 20.0
 class Trial:
     """Runs a storm in steps; afterwards `faults` says what the broker did wrong."""
 
-    def __init__(self, broker: RunningBroker, seed: int) -> None:
+    def __init__(self, broker: RunningBroker, seed: int, storm: Storm | None = None) -> None:
         self.broker = broker
         self.seed = seed
-        self.storm = Storm(broker, seed)
+        self.storm = storm or Storm(broker, seed)
         self.rss_kib: list[int] = []
         self.descriptors: list[int] = []
         self._failure: str | None = None

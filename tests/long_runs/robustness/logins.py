@@ -1,0 +1,109 @@
+"""A storm of bad frames before and during logins, none of which has valid credentials.
+
+Each goes on a connection of its own, behind the sound steps that lead to its place in a login, and
+a Metadata request follows it. The broker may answer the APIs of a login, and must then close.
+"""
+
+import struct
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from harness.broker import RunningBroker, Software
+from harness.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
+from harness.peer import Peer, framed
+
+from long_runs.robustness.storm import BadAnswerError, Storm
+from minikafka.channel.sasl_mechanisms import oauth_bearer
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.messages.api_versions import ApiVersionsRequest
+from minikafka.protocol.messages.metadata import MetadataRequest
+from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
+from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+
+OF_A_LOGIN = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
+SENTINEL = 0x5E971AE1
+_TOKEN = UnsecuredLogin({"unsecuredLoginStringClaim_sub": "alice"}).token(0)
+MESSAGES = {
+    "PLAIN": [b"alice\0alice\0guessed"],
+    SHA_256: [b"n,,n=alice,r=abc", b"c=biws,r=abc,p=" + b"A" * 43 + b"="],
+    SHA_512: [b"n,a=alice,n=alice,r=abc,tokenauth=true", b"c=biws,r=abc,p=AAAA"],
+    "OAUTHBEARER": [next(oauth_bearer(_TOKEN, {"a": "b"})), b"\x01"],
+}
+
+
+def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
+    """Its usual listener stays plain."""
+    broker = RunningBroker(directory, software=Software.MINIKAFKA)
+    own = {
+        "connection.failed.authentication.delay.ms": "0",
+        "listener.name.client.oauthbearer.sasl.jaas.config": OAUTHBEARER
+        + " unsecuredValidatorRequiredScope=what-no-token-has;",
+    }
+    broker.configure(on_ports(broker, sasl_port) | own)
+    return broker
+
+
+class LoginStorm(Storm):
+    """Sends its frames to the listener with SASL."""
+
+    def __init__(self, broker: RunningBroker, seed: int, sasl_port: int) -> None:
+        super().__init__(broker, seed)
+        self._sasl_port = sasl_port
+        with Peer(broker.host, broker.port) as peer:
+            peer.call(password_change("alice", "alice-secret", SHA_256), 0)
+
+    def run(self, count: int) -> None:
+        """Send `count` bad frames. Raises BadAnswerError."""
+        for _ in range(count):
+            payloads = self._login_with_a_fault()
+            with Peer(self.broker.host, self._sasl_port) as peer:
+                self._judge_login(payloads, list(_answers(peer, payloads)))
+            self.outcomes["closed"] += 1
+
+    def _login_with_a_fault(self) -> list[bytes]:
+        source = self.source
+        mechanism, is_bare = source.choice(sorted(MESSAGES)), source.random() < 0.2
+        messages = list(MESSAGES[mechanism])
+        lot = source.random()
+        if lot < 0.4:
+            place = source.randrange(len(messages))
+            messages[place] = self._mutator.damaged(messages[place])
+        steps = [
+            framed(ApiVersionsRequest(), 0)[4:],
+            framed(SaslHandshakeRequest(mechanism=mechanism), 0 if is_bare else 1)[4:],
+            *(each if is_bare else _authenticate(each, source.randint(0, 2)) for each in messages),
+        ]
+        if lot >= 0.4:
+            place = source.randrange(len(steps))
+            steps[place] = self._mutator.damaged(steps[place]) if lot < 0.7 else self._shot().data
+        return steps
+
+    def _judge_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
+        sent = " ".join(payload.hex() for payload in payloads)
+        if any(answer.startswith(SENTINEL.to_bytes(4)) for answer in answers):
+            raise BadAnswerError(f"served without a login, after {sent}")
+        for payload, answer in zip(payloads, answers, strict=False):
+            has_header = len(payload) >= 8 and answer[:4] == payload[4:8]
+            if has_header and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
+                raise BadAnswerError(f"{payload.hex()} was answered before a login, in {sent}")
+        self.outcomes["answered"] += len(answers)
+
+
+def _authenticate(message: bytes, version: int) -> bytes:
+    return framed(SaslAuthenticateRequest(auth_bytes=message), version)[4:]
+
+
+def _answers(peer: Peer, payloads: list[bytes]) -> Iterator[bytes]:
+    """All up to the end of the connection."""
+    frames = [struct.pack(">i", len(payload)) + payload for payload in payloads]
+    # Twice: the first may be taken for a token, which OAUTHBEARER does not refuse at once.
+    frames += [framed(MetadataRequest(topics=[]), 1, correlation_id=SENTINEL)] * 2
+    try:
+        with suppress(ConnectionError):
+            peer.socket.sendall(b"".join(frames))
+            while True:
+                yield peer._receive(int.from_bytes(peer._receive(4)))
+    except TimeoutError as error:
+        raise BadAnswerError(f"stays open after {b''.join(frames).hex()}") from error

@@ -1,0 +1,289 @@
+"""Nothing is served before a login, and who has not logged in costs little."""
+
+import asyncio
+import logging
+import struct
+
+import pytest
+from harness.logins import (
+    PLAIN,
+    SHA_256,
+    SHA_512,
+    Client,
+    logged_in,
+    login_code,
+    set_password,
+    until_serving,
+    with_broker,
+)
+from harness.peer import framed
+
+from minikafka.channel.sasl_mechanisms import Scram
+from minikafka.network import sasl_gate
+from minikafka.protocol.messages.api_versions import ApiVersionsRequest
+from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
+from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from minikafka.sim.node import PORT
+from minikafka_client import Admin, ClientError
+from minikafka_client.admin.types import ResourceType
+
+VERSIONS = ApiVersionsRequest(client_software_name="test", client_software_version="1")
+HANDSHAKE = SaslHandshakeRequest(mechanism="PLAIN")
+RIGHT = SaslAuthenticateRequest(auth_bytes=b"\0alice\0alice-secret")
+WRONG = SaslAuthenticateRequest(auth_bytes=b"\0alice\0hush")
+CREATE = CreateTopicsRequest(
+    topics=[CreatableTopic(name="made", num_partitions=1, replication_factor=1)], timeout_ms=5000
+)
+LARGE = MetadataRequest(
+    topics=[MetadataRequestTopic(name=f"{n:0200}") for n in range(3000)],
+    allow_auto_topic_creation=False,
+)
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+@pytest.mark.parametrize(
+    ("before", "codes"),
+    [
+        ([], []),
+        ([VERSIONS], [0]),
+        ([VERSIONS, VERSIONS, HANDSHAKE, RIGHT], [0]),
+        ([RIGHT], []),
+        ([HANDSHAKE], [0]),
+        ([HANDSHAKE, VERSIONS, RIGHT], [0, 34]),
+        ([HANDSHAKE, HANDSHAKE, RIGHT], [0, 34]),
+        ([HANDSHAKE, WRONG], [0, 58]),
+        ([HANDSHAKE, WRONG, RIGHT], [0, 58]),
+        ([HANDSHAKE, WRONG, HANDSHAKE, RIGHT], [0, 58]),
+        ([SaslHandshakeRequest(mechanism="GSSAPI"), HANDSHAKE, RIGHT], [33]),
+    ],
+)
+def test_a_request_behind_anything_but_a_login_is_never_served(before, codes):
+    async def check(node):
+        client = await Client.connect()
+        client.send(*before, CREATE)
+        assert [(await client.receive()).error_code for _ in codes] == codes
+        assert await client.ends()
+        assert not node.broker.quorum.image.topics
+
+    with_broker({}, check)
+
+
+def test_requests_in_one_piece_with_a_login_are_served_and_may_be_large():
+    async def check(node):
+        client = await Client.connect()
+        client.send(VERSIONS, HANDSHAKE, RIGHT, LARGE, CREATE, HANDSHAKE, RIGHT)
+        answers = [await client.receive() for _ in range(7)]
+        assert answers[1].mechanisms == ["PLAIN", SHA_256, SHA_512, "OAUTHBEARER"]
+        assert (answers[2].error_code, answers[2].session_lifetime_ms) == (0, 0)
+        assert len(answers[3].topics) == 3000
+        assert "made" in node.broker.quorum.image.topics
+        assert [answer.error_code for answer in answers[5:]] == [34, 34]
+
+    with_broker({}, check)
+
+
+@pytest.mark.parametrize(
+    ("token", "told"),
+    [
+        (b"alice\0alice\0alice-secret", ""),
+        (b"bob\0alice\0alice-secret", "authorization id that is different"),
+        (b"\0alice\0bob-secret", "Invalid username or password"),
+        (b"\0alice\0alice-secre", "Invalid username or password"),
+        (b"\0hush\0alice-secret", "Invalid username or password"),
+        (b"\0alice\0", "password not specified"),
+        (b"\0\0hush", "username not specified"),
+        (b"\0alice\0alice-secret\0", "expected 3 tokens, got 4"),
+        (b"", "expected 3 tokens, got 1"),
+    ],
+)
+def test_plain_tells_what_kafka_tells_and_logs_no_secret(token, told, caplog):
+    async def check(node):
+        client = await Client.connect()
+        await client.call(HANDSHAKE)
+        answer = await client.call(SaslAuthenticateRequest(auth_bytes=token))
+        assert answer.error_code == (58 if told else 0)
+        assert told in answer.error_message
+
+    caplog.set_level(logging.DEBUG)
+    with_broker({}, check)
+    assert caplog.text.count("authentication failed") == bool(told)
+    assert "-secre" not in caplog.text
+    assert "hush" not in caplog.text
+
+
+@pytest.mark.parametrize("request_", [RIGHT, WRONG])
+def test_after_the_old_handshake_tokens_are_bare(request_):
+    async def check(node):
+        client = await Client.connect()
+        await client.call(HANDSHAKE, 0)
+        client.transport.write(struct.pack(">i", len(request_.auth_bytes)) + request_.auth_bytes)
+        if request_ is RIGHT:
+            assert await client.read_frame() == b""
+            assert await client.is_served()
+        else:
+            assert await client.ends()
+
+    with_broker({}, check)
+
+
+def test_scram_users_come_and_go():
+    async def check(node):
+        operator = await Client.connect(PORT)
+        await set_password(operator, "a=b,c", "fïrst", SHA_256)
+        await set_password(operator, "a=b,c", "other", SHA_512)
+        tried = [("fïrst", SHA_256), ("other", SHA_512), ("other", SHA_256), ("fïrst", "PLAIN")]
+        assert [await login_code("a=b,c", *each) for each in tried] == [0, 0, 58, 58]
+        wrong, unknown, staying = [await Client.connect() for _ in range(3)]
+        await wrong.log_in("a=b,c", "wrong", SHA_256)
+        await unknown.log_in("nobody", "wrong", SHA_256)
+        assert wrong.told == unknown.told
+        await staying.log_in("a=b,c", "other", SHA_512)
+        await set_password(operator, "a=b,c", "second", SHA_256)
+        await set_password(operator, "a=b,c", None, SHA_512)
+        assert await staying.is_served()
+        node.crash(power=True)
+        node.start()
+        await until_serving(node)
+        tried = [("fïrst", SHA_256), ("second", SHA_256), ("other", SHA_512)]
+        assert [await login_code("a=b,c", *each) for each in tried] == [58, 0, 58]
+
+    with_broker({}, check)
+
+
+def test_a_scram_exchange_cannot_be_replayed():
+    async def check(node):
+        await set_password(await Client.connect(PORT), "alice", "secret", SHA_256)
+        exchange, client = Scram(SHA_256, "alice", "secret").exchange("n"), await Client.connect()
+        steps = [SaslHandshakeRequest(mechanism=SHA_256)]
+        steps.append(SaslAuthenticateRequest(auth_bytes=next(exchange)))
+        challenge = [await client.call(step) for step in steps][-1].auth_bytes
+        steps.append(SaslAuthenticateRequest(auth_bytes=exchange.send(challenge)))
+        assert (await client.call(steps[-1])).error_code == 0
+        listener = await Client.connect()
+        assert [(await listener.call(step)).error_code for step in steps] == [0, 0, 58]
+
+    with_broker({}, check)
+
+
+def test_refusals_wait_and_hold_up_nobody():
+    async def check(node):
+        alice = await logged_in("alice")
+        guessers = [await Client.connect() for _ in range(100)]
+        began = now()
+        for guesser in guessers:
+            guesser.send(HANDSHAKE, WRONG)
+        assert await alice.is_served()
+        assert await login_code("bob") == 0
+        assert now() - began < 1
+        for guesser in guessers:
+            assert [(await guesser.receive()).error_code for _ in range(2)] == [0, 58]
+            assert 3 <= now() - began < 4
+
+    with_broker({"connection.failed.authentication.delay.ms": "3000"}, check)
+
+
+def test_a_login_has_its_time_and_its_size():
+    async def check(node):
+        silent, slow, large = [await Client.connect() for _ in range(3)]
+        alice = await logged_in("alice")
+        large.transport.write(struct.pack(">i", 1001))
+        assert await large.ends()
+        for byte in framed(HANDSHAKE, 1)[:14]:
+            slow.transport.write(bytes([byte]))
+            await asyncio.sleep(2)
+        assert (silent.is_closed, slow.is_closed) == (False, False)
+        await asyncio.sleep(3)
+        assert (silent.is_closed, slow.is_closed) == (True, True)
+        assert len((await alice.call(LARGE)).topics) == 3000
+
+    with_broker({"sasl.server.max.receive.size": "1000"}, check)
+
+
+def test_stalled_logins_leave_the_memory_to_those_who_are_in():
+    async def check(node):
+        alice, beginner = await logged_in("alice"), await Client.connect()
+        first_bytes = framed(HANDSHAKE, 1)
+        beginner.transport.write(first_bytes[:9])
+        stalled = [await Client.connect() for _ in range(100)]
+        for client in stalled:
+            client.transport.write(struct.pack(">i", 500_000) + bytes(100_000))
+        await asyncio.sleep(1)
+        held = sum(500_000 for client in stalled if not client.is_closed)
+        assert 0 < held <= sasl_gate.PENDING_MAX_BYTES
+        began = now()
+        assert len((await alice.call(LARGE)).topics) == 3000
+        assert now() - began < 1
+        beginner.transport.write(first_bytes[9:])
+        assert await beginner.read_frame()
+
+    memory = {"queued.max.request.bytes": str(20 << 20), "socket.request.max.bytes": str(1 << 20)}
+    with_broker(memory, check)
+
+
+def test_of_too_many_without_a_login_the_oldest_go(monkeypatch):
+    async def check(node):
+        alice = await logged_in("alice")
+        silent = [await Client.connect() for _ in range(5)]
+        await asyncio.sleep(1)
+        assert [client.is_closed for client in silent] == [True, True, False, False, False]
+        assert await alice.is_served()
+        assert await login_code("bob") == 0
+
+    monkeypatch.setattr(sasl_gate, "PENDING_MAX", 3)
+    with_broker({}, check)
+
+
+@pytest.mark.parametrize(
+    "key", ["connections.max.reauth.ms", "listener.name.client.plain.connections.max.reauth.ms"]
+)
+def test_a_session_ends_unless_the_same_user_logs_in_again(key):
+    async def check(node):
+        again, late, idle, other, wrong, switch = [await logged_in("alice") for _ in range(6)]
+        assert again.lifetime_ms == 20_000
+        await asyncio.sleep(10)
+        assert await again.log_in("alice") == 0
+        assert await again.log_in("alice") == 34  # not twice in a second
+        assert await other.log_in("bob") == 58
+        assert other.told.endswith("from User.alice: User.bob")
+        assert await wrong.log_in("alice", "wrong") == 58
+        with pytest.raises(EOFError):
+            await switch.log_in("alice", mechanism=SHA_256)
+        assert [await each.is_served() for each in (other, wrong, switch)] == [False] * 3
+        await asyncio.sleep(11)
+        assert await late.log_in("alice") == 0
+        idle.send(CREATE)
+        assert await idle.ends()
+        assert not node.broker.quorum.image.topics
+        assert [await each.is_served() for each in (again, late)] == [True, True]
+
+    with_broker({key: "20000"}, check)
+
+
+def test_altered_users_and_mechanisms_count_from_the_next_login():
+    async def check(node):
+        alice, key = await logged_in("alice"), "listener.name.client.plain.sasl.jaas.config"
+        async with Admin(node.address) as admin:
+
+            async def alter(key, value):
+                await admin.alter_configs(ResourceType.BROKER, "1", {key: value})
+                await asyncio.sleep(1)
+
+            await alter(key, f'{PLAIN} user_alice="new";')
+            for refused in (f'{PLAIN} user_alice="hush"', "com.example.Ldap required;"):
+                with pytest.raises(ClientError, match=r"sasl\.jaas\.config|Ldap") as raised:
+                    await alter(key, refused)
+                assert "hush" not in str(raised.value)
+            assert [await login_code("alice", each) for each in ("", "new")] == [58, 0]
+            assert await alice.is_served()
+            described = await admin.describe_configs(ResourceType.BROKER, "1")
+            assert described[key].value is None
+            assert "user_" not in repr(described)
+            await alter("listener.name.client.sasl.enabled.mechanisms", SHA_512)
+            assert await login_code("alice", "new") == 33
+
+    with_broker({}, check)

@@ -1,0 +1,284 @@
+"""Which tokens get in, and how keys and a node's own tokens come from a provider."""
+
+import asyncio
+import json
+import ssl
+from base64 import b64encode
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import jwt
+import pytest
+import trustme
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from harness.logins import OAUTHBEARER, SETTINGS
+
+from minikafka.channel.sasl_mechanisms import AuthenticationFailed, oauth_bearer
+from minikafka.metadata.image import MetadataImage
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.tasks import Scope
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
+from minikafka.security.sasl import jwks
+from minikafka.security.sasl.configuration import JaasFile, MechanismConfig
+from minikafka.security.sasl.mechanism import Authenticated, LoginRefused
+from minikafka.security.sasl.token_retriever import TokenRetriever
+from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.sasl import JWT_VALIDATOR
+
+NOW_S = 1_000_000
+OWN = "listener.name.client.oauthbearer."
+KEYS = {"rsa": rsa.generate_private_key(65537, 2048), "ec": ec.generate_private_key(ec.SECP256R1())}
+
+
+def key_set(*ids: str, **fields: str) -> bytes:
+    kinds = {"rsa": jwt.algorithms.RSAAlgorithm, "ec": jwt.algorithms.ECAlgorithm}
+    keys = [kinds[i].to_jwk(KEYS[i].public_key(), True) | {"kid": i, **fields} for i in ids]
+    return json.dumps({"keys": [{"kty": "oct", "k": "AAAA"}, {"kty": "RSA"}, *keys]}).encode()
+
+
+def token(key: str = "ec", header: dict[str, str] | None = None, **claims: Any) -> str:
+    """A claim that is None is left out."""
+    usual = {"sub": "alice", "iat": NOW_S - 100, "exp": NOW_S + 100, "aud": "kafka", "iss": "shop"}
+    content = json.dumps({k: v for k, v in (usual | claims).items() if v is not None}).encode()
+    algorithm = "ES256" if key == "ec" else "PS256"
+    return jwt.api_jws.encode(
+        content, KEYS[key], algorithm, {"kid": key} if header is None else header
+    )
+
+
+class Listener:
+    """The OAUTHBEARER of a node's listener."""
+
+    def __init__(self, scope: Scope, values: dict[str, str]) -> None:
+        settings = BrokerSettings.parse(SETTINGS | values)
+        self.security = NodeSecurity(settings, WallClock(), scope)
+        sasl = self.security.of_listener(settings.listeners[-1]).sasl
+        self.new_server = sasl.mechanisms["OAUTHBEARER"].new_server
+
+    def user_of(self, text: str) -> str | None:
+        server = self.new_server()
+        outcome = server.evaluate(next(oauth_bearer(text, {"a": "b"})), NOW_S * 1000)
+        if isinstance(outcome, Authenticated):
+            return outcome.principal.name
+        with pytest.raises(LoginRefused) as raised:  # not even with a good token
+            server.evaluate(next(oauth_bearer(token(), {})), NOW_S * 1000)
+        assert raised.value.told.encode() == outcome
+        assert text not in str(raised.value)
+        return None
+
+
+async def checking(scope: Scope, url: str, more: dict[str, str] | None = None) -> Listener:
+    values = {
+        OWN + "sasl.server.callback.handler.class": JWT_VALIDATOR,
+        "sasl.oauthbearer.jwks.endpoint.url": url,
+        "sasl.oauthbearer.expected.audience": "events,kafka",
+        OWN + "sasl.oauthbearer.expected.issuer": "shop",
+        "listener.name.client.sasl.oauthbearer.clock.skew.seconds": "10",
+    }
+    listener = Listener(scope, values | (more or {}))
+    await listener.security.start(MetadataImage())
+    return listener
+
+
+@pytest.fixture
+async def scope() -> AsyncIterator[Scope]:
+    failures: list[BaseException] = []
+    made = Scope("test", lambda name, error: failures.append(error))
+    yield made
+    await made.close()
+    assert failures == []
+
+
+class Provider:
+    """Answers with what is put into `answers`, and keeps a request waiting until there is one."""
+
+    url: str
+
+    def __init__(self) -> None:
+        self.answers: asyncio.Queue[tuple[int, bytes]] = asyncio.Queue()
+        self.requests: asyncio.Queue[bytes] = asyncio.Queue()
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            request = await reader.readuntil(b"\r\n\r\n")
+            if request.startswith(b"POST"):
+                request += await reader.read(1000)
+            self.requests.put_nowait(request)
+            status, body = await self.answers.get()
+            writer.write(
+                b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n" % (status, len(body)) + body
+            )
+        finally:
+            writer.close()
+            await writer.wait_closed()
+
+
+@pytest.fixture
+async def provider(scope: Scope, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Provider]:
+    monkeypatch.setattr(jwks, "_MIN_INTERVAL_S", 0.001)
+    made = Provider()
+
+    def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        scope.spawn(made.serve(reader, writer), "serve")
+
+    server = await asyncio.start_server(accepted, "127.0.0.1", 0)
+    made.url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/realm?x=1"
+    yield made
+    server.close()
+
+
+async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
+    scope: Scope, tmp_path: Path
+) -> None:
+    (tmp_path / "keys").write_bytes(key_set("rsa", "ec"))
+    listener = await checking(scope, f"file://{tmp_path}/keys")
+    good = [token(), token("rsa"), token(header={}), token(aud=["a", "events"])]
+    good += [token(exp=NOW_S - 9), token(nbf=NOW_S + 9), token(exp=NOW_S + 0.5)]
+    assert [listener.user_of(each) for each in good] == ["alice"] * len(good)
+    head, body, signature = token().split(".")
+    bad = [
+        *(token(**{claim: None}) for claim in ("sub", "exp", "iat", "aud", "iss")),
+        *(token(exp=value) for value in (NOW_S - 10, "never", True, float("inf"), float("nan"))),
+        *(token(sub=value) for value in (" ", 7, "a\nb", "\ud800", "a" * 40_000)),
+        *(token(aud=value) for value in ("other", 7, [["kafka"]])),
+        *(token(iss=value) for value in ("sho", "shops", ["shop"])),
+        token(nbf=NOW_S + 11),
+        token(header={"kid": "rsa"}),
+        f"{head}.{token(sub='admin').split('.')[1]}.{signature}",
+        f"{head}.{body}.",
+        jwt.encode(jwt.decode(token(), options={"verify_signature": False}), None, "none"),
+        jwt.encode({"sub": "alice"}, "a" * 32, "HS256", {"kid": "ec"}),
+        f"{b64encode(b'[' * 30_000).decode()}.{body}.{signature}",
+        "opaque",
+    ]
+    assert [listener.user_of(each) for each in bad] == [None] * len(bad)
+
+
+async def test_a_file_of_keys_is_read_again_and_another_claim_may_name_the_user(
+    scope: Scope, tmp_path: Path
+) -> None:
+    file = tmp_path / "keys"
+    file.write_bytes(key_set("rsa"))
+    more = {"sasl.oauthbearer.sub.claim.name": "name", "sasl.oauthbearer.expected.audience": ""}
+    listener = await checking(scope, f"file:{file}", more)
+    bobs = token(name="bob", sub=None, aud=None)
+    for content, user in [
+        (key_set("ec"), "bob"),
+        (b"half a fi", "bob"),
+        (key_set("ec", use="enc"), None),
+        (key_set("ec", "rsa"), "bob"),
+    ]:
+        file.write_bytes(content)
+        assert listener.user_of(bobs) == user
+    assert listener.user_of(token(name="bob")) is None  # it is for some audience
+
+
+async def test_keys_are_fetched_beside_the_logins(scope: Scope, provider: Provider) -> None:
+    for answer in ((503, b""), (200, key_set("rsa"))):
+        provider.answers.put_nowait(answer)
+    more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": "1"}
+    listener = await checking(scope, provider.url, more)
+    assert [(await provider.requests.get())[:15] for _ in range(2)] == [b"GET /realm?x=1 "] * 2
+
+    async def after(answer: tuple[int, bytes]) -> list[str | None]:
+        """An unknown key has the provider asked; its next request shows the answer was taken."""
+        provider.answers.put_nowait(answer)
+        listener.user_of(token(header={"kid": "unknown"}))
+        await provider.requests.get()
+        return [listener.user_of(token(key)) for key in KEYS]
+
+    assert listener.user_of(token()) is None
+    await provider.requests.get()
+    assert listener.user_of(token("rsa")) == "alice"  # while the provider keeps us waiting
+    assert await after((200, key_set("ec"))) == [None, "alice"]
+    assert await after((404, b"")) == [None, "alice"]
+    assert await after((200, b"<html>")) == [None, "alice"]
+
+
+async def test_a_withdrawn_key_goes_at_the_refresh(scope: Scope, provider: Provider) -> None:
+    provider.answers.put_nowait((200, key_set("ec")))
+    more = {"sasl.oauthbearer.jwks.endpoint.refresh.ms": "10"}
+    listener = await checking(scope, provider.url, more)
+    assert listener.user_of(token()) == "alice"
+    provider.answers.put_nowait((200, key_set()))
+    for _ in range(3):
+        await provider.requests.get()
+    assert listener.user_of(token()) is None
+
+
+async def test_a_provider_that_is_down_ends_the_start(scope: Scope, provider: Provider) -> None:
+    provider.answers.put_nowait((503, b""))
+    more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "0"}
+    with pytest.raises(SecurityConfigError, match="/realm cannot be read: HTTP 503"):
+        await checking(scope, provider.url, more)
+
+
+async def test_over_https_the_provider_must_be_trusted_by_the_jaas_entry(
+    scope: Scope, tmp_path: Path
+) -> None:
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    provider = Provider()
+    provider.answers.put_nowait((200, key_set("ec")))
+    async with await asyncio.start_server(provider.serve, "127.0.0.1", 0, ssl=context) as server:
+        url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/keys"
+        more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "0"}
+        with pytest.raises(SecurityConfigError, match="CERTIFICATE_VERIFY_FAILED"):
+            await checking(scope, url, more)
+        entry = f'{OAUTHBEARER} ssl.truststore.location="{tmp_path}/ca.pem";'
+        listener = await checking(scope, url, {OWN + "sasl.jaas.config": entry})
+        assert listener.user_of(token()) == "alice"
+
+
+class SetClock(WallClock):
+    seconds = NOW_S
+
+    def now_ms(self) -> int:
+        return self.seconds * 1000
+
+
+async def test_a_node_gets_its_tokens_by_its_client_credentials(
+    scope: Scope, provider: Provider
+) -> None:
+    values = {
+        OWN + "sasl.jaas.config": f"{OAUTHBEARER} clientId=ignored clientSecret=ignored;",
+        "sasl.oauthbearer.token.endpoint.url": provider.url,
+        "sasl.oauthbearer.client.credentials.client.id": "node",
+        "sasl.oauthbearer.client.credentials.client.secret": "hush",
+        "sasl.oauthbearer.scope": "a b",
+    }
+    settings, clock = BrokerSettings.parse(SETTINGS | values), SetClock()
+    config = MechanismConfig(settings, "CLIENT", "OAUTHBEARER", JaasFile({}))
+    retriever = TokenRetriever(config, clock, scope)
+    first, second = token(), token(exp=NOW_S + 200)
+    for status, text in ((200, first), (500, ""), (200, second), (401, "")):
+        provider.answers.put_nowait((status, json.dumps({"access_token": text}).encode()))
+    assert await asyncio.gather(retriever.token(), retriever.token()) == [first, first]
+    request = await provider.requests.get()
+    assert b"Authorization: Basic " + b64encode(b"node:hush") in request
+    assert request.endswith(b"grant_type=client_credentials&scope=a+b")
+    for after_s, expected in ((79, first), (81, first), (83, second)):
+        clock.seconds = NOW_S + after_s
+        assert await retriever.token() == expected
+    clock.seconds = NOW_S + 200
+    with pytest.raises(AuthenticationFailed, match="HTTP 401"):
+        await retriever.token()
+
+
+async def test_without_a_validator_only_unsigned_tokens_get_in(scope: Scope) -> None:
+    entry = f"{OAUTHBEARER} unsecuredValidatorRequiredScope=write;"
+    listener = Listener(scope, {OWN + "sasl.jaas.config": entry})
+
+    def unsigned(scopes: str, made_s: int = NOW_S) -> str:
+        options = {"StringClaim_sub": "bob", "ListClaim_scope": scopes, "LifetimeSeconds": "60"}
+        login = UnsecuredLogin({f"unsecuredLogin{name}": text for name, text in options.items()})
+        return login.token(made_s * 1000)
+
+    assert listener.user_of(unsigned("|read|write")) == "bob"
+    bad = [unsigned("|read"), unsigned("|write", NOW_S - 60), unsigned("|write", NOW_S + 1)]
+    bad += [token(scope="write"), unsigned("|write") + "AAAA"]
+    assert [listener.user_of(each) for each in bad] == [None] * len(bad)
