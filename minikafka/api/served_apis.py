@@ -10,6 +10,15 @@ from minikafka.controller.commands import COMMANDS
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 
 _COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller.commands")
+_TOKENS = dict.fromkeys(
+    (
+        ApiKey.CREATE_DELEGATION_TOKEN,
+        ApiKey.RENEW_DELEGATION_TOKEN,
+        ApiKey.EXPIRE_DELEGATION_TOKEN,
+        ApiKey.DESCRIBE_DELEGATION_TOKEN,
+    ),
+    "minikafka.api.admin.delegation_tokens",
+)
 # Which module serves an API to clients, and on the controllers' listener; what stands here is
 # advertised there. One module serves the controller's commands on both, save those that this broker
 # has to judge first. A module, with its message classes, is imported when its first request comes:
@@ -17,6 +26,7 @@ _COMMANDS = dict.fromkeys(COMMANDS, "minikafka.api.controller.commands")
 # (ADR 16).
 SERVED: dict[ApiKey, str] = {
     **{key: module for key, module in _COMMANDS.items() if key in ADVERTISED_BROKER},
+    **_TOKENS,
     ApiKey.PRODUCE: "minikafka.api.partitions.produce",
     ApiKey.FETCH: "minikafka.api.partitions.fetch",
     ApiKey.LIST_OFFSETS: "minikafka.api.partitions.offsets",
@@ -67,6 +77,7 @@ SERVED: dict[ApiKey, str] = {
 }
 SERVED_BY_CONTROLLER: dict[ApiKey, str] = {
     **_COMMANDS,
+    **_TOKENS,
     ApiKey.FETCH: "minikafka.api.controller.raft",
     ApiKey.SASL_HANDSHAKE: "minikafka.api.connection.sasl",
     ApiKey.SASL_AUTHENTICATE: "minikafka.api.connection.sasl",

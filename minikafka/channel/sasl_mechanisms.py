@@ -57,10 +57,10 @@ class Scram:
         self._password = password.encode()
         self._salted: dict[tuple[bytes, int], bytes] = {}
 
-    def exchange(self, nonce: str) -> Exchange:
-        """`nonce` must be unpredictable and without commas."""
+    def exchange(self, nonce: str, *, is_token: bool = False) -> Exchange:
+        """`nonce` must be unpredictable and without commas. `is_token`: of delegation (KIP-48)."""
         mechanism = self._mechanism
-        client_first = f"n={self._name},r={nonce}".encode()
+        client_first = f"n={self._name},r={nonce}{',tokenauth=true' * is_token}".encode()
         server_first = yield b"n,," + client_first
         server_nonce, salt, iterations = _parse_challenge(server_first)
         if not server_nonce.startswith(nonce.encode()):

@@ -18,6 +18,7 @@ from minikafka.controller import (
     client_quotas,
     configs,
     controllers,
+    delegation_tokens,
     directories,
     elections,
     feature_updates,
@@ -91,6 +92,11 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
         refuse_each("topics", "results", "name"),
         checks=[Right.ALTER_TOPIC],
     ),
+    ApiKey.CREATE_DELEGATION_TOKEN: Command(
+        delegation_tokens.create_delegation_token, checks=[Right.CREATE_TOKENS_OF_USER]
+    ),
+    ApiKey.RENEW_DELEGATION_TOKEN: Command(delegation_tokens.renew_delegation_token, needs=[]),
+    ApiKey.EXPIRE_DELEGATION_TOKEN: Command(delegation_tokens.expire_delegation_token, needs=[]),
     ApiKey.ELECT_LEADERS: Command(elections.elect_leaders, refuse_elections, needs=_OPERATOR),
     ApiKey.INCREMENTAL_ALTER_CONFIGS: Command(
         configs.incremental_alter_configs, refuse_configs, checks=ALTER_CONFIGS

@@ -102,12 +102,14 @@ class ClusterController:
         """This process of the broker has ended."""
         return brokers.fence_dead_broker(self.state, broker_id, broker_epoch)
 
-    def run_periodic_tasks(self, now_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
+    def run_periodic_tasks(
+        self, now_ms: int, *, has_other_nodes: bool, wall_ms: int = 0
+    ) -> Decision[bool]:
         """What is due by now without anybody asking; called again at once while it answers True.
 
-        `has_other_nodes` whether anybody but this node follows the log.
+        `has_other_nodes` whether anybody but this node follows the log. Tokens end by `wall_ms`.
         """
-        return self._periodic_tasks.decide(now_ms, has_other_nodes=has_other_nodes)
+        return self._periodic_tasks.decide(now_ms, wall_ms, has_other_nodes=has_other_nodes)
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
         """When the next periodic task is due if nothing else happens; may be infinite."""

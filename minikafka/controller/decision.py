@@ -17,12 +17,13 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class ControllerRequestContext(NamedTuple):
-    """The request's version, the loop's time at which it is decided, and who has sent it."""
+    """The request's version, who has sent it, and when it is decided by loop and wall clock."""
 
     version: int
     now_ms: int
     caller: Caller = THIS_NODE
     mutation_quota: MutationQuota | None = None
+    wall_ms: int = 0
 
     def charge(self, partition_count: int) -> None:
         """A topic is about to gain or lose so many partitions (KIP-599). Raises KafkaError 89."""

@@ -5,6 +5,7 @@
 - Move leadership back to preferred replicas every `leader.imbalance.check.interval.seconds`.
 - Every five minutes elect leaders for partitions that have none: their topic may allow unclean
   elections by now.
+- Remove expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
 - Write a no-op record every `metadata.max.idle.interval.ms`, so that other nodes see that the log
   goes on.
 """
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.controller.brokers import fence
 from minikafka.controller.decision import Decision
+from minikafka.controller.delegation_tokens import expired_tokens
 from minikafka.controller.leadership import leader_elections
 from minikafka.controller.partition_change import Election
 from minikafka.metadata.topic_image import NO_LEADER
@@ -37,7 +39,7 @@ ELECTIONS_AT_ONCE: Final = 1000
 class PeriodicTasks:
     """Knows when each task is due next; not replicated, so a new active controller begins anew."""
 
-    __slots__ = ("_balance_ms", "_no_op_ms", "_state", "_unclean_ms")
+    __slots__ = ("_balance_ms", "_no_op_ms", "_state", "_tokens_ms", "_unclean_ms")
 
     def __init__(self, state: ControllerState) -> None:
         self._state = state
@@ -48,15 +50,16 @@ class PeriodicTasks:
         self._balance_ms = now_ms + self._balance_interval_ms
         self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
         self._no_op_ms = now_ms + self._idle_interval_ms
+        self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
         """When the next task is due; infinite if none is."""
         image = self._state.image
         expiry_ms = self._state.sessions.next_expiry_ms(image.brokers.values())
         no_op_ms = self._no_op_ms if has_other_nodes else inf
-        return min(expiry_ms, self._balance_ms, self._unclean_ms, no_op_ms)
+        return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
 
-    def decide(self, now_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
+    def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
         """The first task that is due; the response says whether to call again at once."""
         state = self._state
         broker = state.sessions.expired(state.image.brokers.values(), now_ms)
@@ -72,6 +75,9 @@ class PeriodicTasks:
             if len(records) < ELECTIONS_AT_ONCE:
                 self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
             return Decision(records, True, atomic=False)
+        if now_ms >= self._tokens_ms:
+            self._tokens_ms = now_ms + state.settings.delegation_token_expiry_check_interval_ms
+            return Decision(list(expired_tokens(state, wall_ms)), True, atomic=False)
         if has_other_nodes and now_ms >= self._no_op_ms:
             self._no_op_ms = now_ms + self._idle_interval_ms
             return Decision([NoOpRecord()], False)

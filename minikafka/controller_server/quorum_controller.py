@@ -117,7 +117,9 @@ class QuorumController:
             is_more = True
             while is_more:
                 decision = controller.run_periodic_tasks(
-                    self._now_ms(), has_other_nodes=has_other_nodes
+                    self._now_ms(),
+                    has_other_nodes=has_other_nodes,
+                    wall_ms=self._quorum.wall_clock.now_ms(),
                 )
                 is_more = decision.response
                 if not self._try_append(decision):
@@ -167,7 +169,8 @@ class QuorumController:
         if request.api_key not in COMMANDS:
             return await self._quorum.serve(request, version)
         quota = self._mutation_quota(request, version, client_id, caller)
-        context = ControllerRequestContext(version, self._now_ms(), caller, quota)
+        wall_ms = self._quorum.wall_clock.now_ms()
+        context = ControllerRequestContext(version, self._now_ms(), caller, quota, wall_ms)
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision)

@@ -85,7 +85,7 @@ class RaftManager:
         self._settings = settings
         self._storage = storage
         self._disk = disk
-        self._wall_clock = wall_clock
+        self.wall_clock = wall_clock
         self._scope = scope
         self._controller = controller
         self.node_id = settings.node_id
@@ -159,7 +159,7 @@ class RaftManager:
             node=self._node,
             image=self.image,
             log_end_offset=self._log.log_end_offset,
-            wall_ms=self._wall_clock.now_ms(),
+            wall_ms=self.wall_clock.now_ms(),
             now_ms=int(asyncio.get_running_loop().time() * 1000),
         )
 
@@ -173,9 +173,7 @@ class RaftManager:
         controller listens. StorageError when the log is not for this version, OSError,
         CorruptLogError.
         """
-        self._log = RaftLog(
-            self._settings, self._disk, self._storage.metadata_log, self._wall_clock
-        )
+        self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
         try:
             self._node = load_node(
                 self._settings, self._storage, self._log, self._replay, self._random, endpoints
@@ -203,7 +201,7 @@ class RaftManager:
             disk=self._disk,
             log=self._log,
             node=self._node,
-            wall_clock=self._wall_clock,
+            wall_clock=self.wall_clock,
             age_clock=self._age_clock,
             scope=self._scope,
             in_transaction=lambda: self._replay.in_transaction,
@@ -263,7 +261,7 @@ class RaftManager:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         assert self._controller is not None, "a leader is a controller"
         level = self._controller.image.features.get(METADATA_VERSION, 0)
-        wall_ms = self._wall_clock.now_ms()
+        wall_ms = self.wall_clock.now_ms()
         values = [encode_record(r, record_version(r, level)) for r in records]
         batch = build_batch([(wall_ms, None, value, ()) for value in values])
         with driver.failing_on_storage_error():

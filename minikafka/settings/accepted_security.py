@@ -1,4 +1,4 @@
-"""Accepted keys of security: authorization, delegation tokens, SASL, TLS. See `accepted`."""
+"""Accepted keys of security: authorization, SASL, TLS. See `accepted`."""
 
 from typing import Final
 
@@ -8,12 +8,6 @@ org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per
     What derives principals from connections. Any class but Kafka's own ends the start.
 security.providers: string = null, relied_upon
     Java security providers. They mean nothing here.
-delegation.token.max.lifetime.ms: long = 604800000, 1..
-    A delegation token cannot be renewed beyond this age.
-delegation.token.expiry.time.ms: long = 86400000, 1..
-    A delegation token is valid for this long unless it is renewed.
-delegation.token.expiry.check.interval.ms: long = 3600000, 1..
-    How often expired delegation tokens are searched for.
 sasl.client.callback.handler.class: class = null
     What supplies credentials. Any class but Kafka's own ends the start.
 sasl.login.class: class = null

@@ -198,3 +198,24 @@ class SaslSettings(Declared):
         sensitive=True,
         doc="The secret that signs delegation tokens, the same on all nodes. Unset: no tokens.",
     )
+    delegation_token_max_lifetime_ms = setting(
+        "delegation.token.max.lifetime.ms",
+        604800000,
+        kind=LONG,
+        at_least=1,
+        doc="A delegation token cannot be renewed beyond this age.",
+    )
+    delegation_token_expiry_time_ms = setting(
+        "delegation.token.expiry.time.ms",
+        86400000,
+        kind=LONG,
+        at_least=1,
+        doc="A delegation token is valid for this long unless it is renewed.",
+    )
+    delegation_token_expiry_check_interval_ms = setting(
+        "delegation.token.expiry.check.interval.ms",
+        3600000,
+        kind=LONG,
+        at_least=1,
+        doc="How often expired delegation tokens are removed.",
+    )

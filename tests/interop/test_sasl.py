@@ -1,6 +1,7 @@
-"""Each SASL mechanism once with librdkafka, aiokafka, kafka-python and Java."""
+"""Each SASL mechanism once with librdkafka, aiokafka, kafka-python and Java; delegation tokens."""
 
 import asyncio
+import re
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -93,3 +94,19 @@ def test_every_client_logs_in(bootstrap: str, mechanism: str, tmp_path: Path) ->
 
     assert asyncio.run(with_aiokafka()) == 2
     assert java.tool("kafka-get-offsets", *options, "--topic", topic).strip() == f"{topic}:0:3"
+
+
+def test_kafkas_tool_makes_a_token_that_java_logs_in_with(bootstrap: str, tmp_path: Path) -> None:
+    def tokens(*arguments: str) -> str:
+        options = java_options(bootstrap, "PLAIN", JAAS["PLAIN"], tmp_path)
+        return java.tool("kafka-delegation-tokens", *options, *arguments)
+
+    made = tokens("--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob")
+    token_id, hmac = re.findall(r"^(\S{22}) +(\S{88}) +User:alice", made, re.MULTILINE)[0]
+    entry = f'{SCRAM} username="{token_id}" password="{hmac}" tokenauth="true";'
+    options = java_options(bootstrap, SHA_512, entry, tmp_path)
+    assert "Created topic" in java.tool("kafka-topics", *options, "--create", "--topic", "of-token")
+    assert "Completed renew" in tokens("--renew", "--renew-time-period", "-1", "--hmac", hmac)
+    assert token_id in tokens("--describe", "--owner-principal", "User:alice")
+    tokens("--expire", "--expiry-time-period", "-1", "--hmac", hmac)
+    assert token_id not in tokens("--describe")

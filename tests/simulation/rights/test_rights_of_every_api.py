@@ -21,6 +21,7 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
 )
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.schema import fields_of
@@ -28,6 +29,7 @@ from minikafka.records.builder import build_batch
 from minikafka.security.authorizer.rights import Right
 
 OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
+OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}  # they go by owner
 DENIALS = {right.denial for right in Right}
 APIS = {
     **{(key, False): Api(key, ADVERTISED_BROKER[key], module) for key, module in SERVED.items()},
@@ -157,6 +159,14 @@ CASES = {
         *_ALTERED,
         case(Right.ALTER_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
     ],
+    ApiKey.DESCRIBE_DELEGATION_TOKEN: [
+        case(
+            Right.DESCRIBE_DELEGATION_TOKEN,
+            Right.DESCRIBE_TOKENS_OF_USER,
+            owners=None,
+            shows=lambda answer: answer.tokens,
+        )
+    ],
     ApiKey.DESCRIBE_CLUSTER: [case(Right.DESCRIBE_CLUSTER, **_CLUSTER_OPERATIONS)],
     ApiKey.DESCRIBE_TRANSACTIONS: [
         case(Right.DESCRIBE_TOPIC, shows=lambda answer: answer.transaction_states[0].topics)
@@ -205,7 +215,9 @@ def name_everything(struct, version, topic_id, fields):
 
 
 async def furnish(stage):
-    """A topic, a group that reads it and a transaction that writes to it, each named `r`."""
+    """A topic, a group that reads it and a transaction that writes to it, each named `r`; a
+    delegation token of another user.
+    """
     await stage.operate(creating("r"))
     for key_type in (0, 1):
         await stage.operate(FindCoordinatorRequest(key_type=key_type, coordinator_keys=["r"]))
@@ -226,6 +238,8 @@ async def furnish(stage):
         v3_and_below_topics=[AddPartitionsToTxnTopic(name="r", partitions=[0])],
     )
     assert not error_codes(await stage.operate(adding, 3))
+    bob = await stage.connect("bob")
+    assert not (await bob.ask(CreateDelegationTokenRequest(), 3)).error_code
     await stage.grant(*(acl("alice", right, "*") for right in Right))
 
 
@@ -234,7 +248,7 @@ async def furnish(stage):
     [place for place in APIS if place[0] not in OPEN_TO_ALL],
     ids=lambda value: value.name if isinstance(value, ApiKey) else ("broker", "controller")[value],
 )
-@simulated()
+@simulated(settings={"delegation.token.secret.key": "key"})
 async def test_each_stated_right_is_enforced(stage, key, at_controller):
     await furnish(stage)
     topic_id = stage.image().topics["r"].topic_id

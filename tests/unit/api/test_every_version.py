@@ -11,6 +11,7 @@ from minikafka.dispatch.handlers import Api
 from minikafka.protocol.apis import ADVERTISED_BROKER, ApiKey, response_class
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.principal import ANONYMOUS
 
 # Their answers have tests of their own.
 ELSEWHERE = {
@@ -52,5 +53,6 @@ class Context:
 
     def __init__(self, dispatcher: Dispatcher, api_key: ApiKey, version: int) -> None:
         self.services = dispatcher.services
+        self.principal = ANONYMOUS
         self.api_key = api_key
         self.version = version
