@@ -52,7 +52,10 @@ def compile_java(pattern: str) -> re.Pattern[str]:
     translated = translator.alternatives()
     if translator.take(")"):
         raise re.error("a parenthesis is closed that was not opened")
-    return re.compile(translated, re.ASCII)
+    try:
+        return re.compile(translated, re.ASCII)
+    except OverflowError as error:
+        raise re.error(str(error)) from None
 
 
 class _Translator:

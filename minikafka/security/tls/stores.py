@@ -161,11 +161,10 @@ def _as_path(content: bytes) -> Iterator[str]:
 
 
 def _why_not_loaded(entry: KeyEntry, error: Exception) -> str:
-    reason = getattr(error, "reason", None)
-    if reason in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
-        return f"its key does not belong to its first certificate, {entry.chain[0].subject}"
-    if reason in ("EE_KEY_TOO_SMALL", "CA_KEY_TOO_SMALL", "CA_MD_TOO_WEAK"):
-        return f"a key or a signature in it is too weak ({reason})"
+    """Of a key from a pipe `ssl` reports no more than that it could not seek."""
+    if reason := getattr(error, "reason", None):
+        return f"OpenSSL refuses it: {reason}"
+    mismatch = f"its key does not belong to its first certificate, {entry.chain[0].subject}"
     if b"ENCRYPTED" in entry.key_pem:
-        return "the password of its key (ssl.key.password) is wrong or missing"
-    return "its key or its certificate is damaged"
+        return f"ssl.key.password is wrong or missing, or {mismatch}"
+    return mismatch

@@ -1,0 +1,95 @@
+"""Nodes as processes that speak mutual TLS to clients, to each other and in the quorum."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from harness.broker import RunningBroker, Software, free_port
+from harness.certificates import Identity, client_context, jks
+from harness.cluster import RunningCluster
+
+from minikafka_client import Admin, BrokerError, Consumer, Producer, ResourceType
+
+pytestmark = pytest.mark.own_broker
+
+ROOT = Identity("CN=root")
+COMMITTED = {"isolation_level": "read_committed", "start": "earliest"}
+LOCATION = "listener.name.ssl.ssl.keystore.location"
+
+
+def secure(cluster: RunningCluster, directory: Path) -> list[int]:
+    """Gives each node a listener SSL, which is the one between brokers; returns their ports."""
+    (directory / "trust.jks").write_bytes(jks("hush-trust", trusted=[ROOT]))
+    ports = [free_port() for _ in cluster.nodes]
+    for node, port in zip(cluster.nodes, ports, strict=True):
+        store = node.directory / "node.jks"
+        store.write_bytes(jks("hush-store", [Identity(f"CN=node-{node.node_id}", ROOT)]))
+        advertised = f"PLAINTEXT://{node.bootstrap},SSL://127.0.0.1:{port}"
+        secured = {
+            "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
+            "advertised.listeners": advertised,
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:SSL",
+            "inter.broker.listener.name": "SSL",
+            "ssl.keystore.location": str(store),
+            "ssl.keystore.password": "hush-store",
+            "ssl.truststore.location": str(directory / "trust.jks"),
+            "ssl.client.auth": "required",
+            "transaction.state.log.num.partitions": "1",
+        }
+        node.configure(cluster.node_settings | secured)
+    return ports
+
+
+async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: Path) -> None:
+    cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
+    port = secure(cluster, tmp_path)[0]
+    context = client_context(ROOT, Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem"))
+    bootstrap, values = f"127.0.0.1:{port}", [bytes([number]) * 400_000 for number in range(3)]
+
+    async def shown() -> bytes:
+        _, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
+        certificate = writer.get_extra_info("ssl_object").getpeercert(True)
+        writer.close()
+        await writer.wait_closed()
+        return certificate
+
+    with cluster:
+        cluster.create_topic("orders", partitions=3)
+        renewed, store = Identity("CN=node-0", ROOT), cluster[0].directory / "node.jks"
+        async with Admin(bootstrap, ssl=context) as admin, asyncio.timeout(60):
+            store.write_bytes(jks("hush-other", [renewed]))
+            with pytest.raises(BrokerError, match=r"INVALID_REQUEST.*password is wrong"):
+                await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
+            store.write_bytes(jks("hush-store", [renewed]))
+            await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
+            while await shown() != renewed.der:  # noqa: ASYNC110  # nothing tells of it
+                await asyncio.sleep(0.05)
+            described = await admin.describe_configs(ResourceType.BROKER, 0)
+            assert "hush" not in repr(described)
+            assert described["ssl.keystore.password"].value is None
+        async with (
+            Producer(bootstrap, ssl=context, transactional_id="alice") as producer,
+            producer.transaction(),
+        ):
+            for partition, value in enumerate(values):
+                producer.post("orders", value, partition=partition)
+        async with (
+            Consumer(bootstrap, "orders", ssl=context, **COMMITTED) as consumer,
+            asyncio.timeout(60),
+        ):
+            assert sorted([(await anext(consumer)).value for _ in values]) == values
+        cluster.wait_in_sync("orders")
+    for node in cluster.nodes:
+        log = node.output_file.read_text()
+        assert ("hush" in log, "Traceback" in log, "without authentication" in log) == (False,) * 3
+
+
+def test_a_broker_that_is_open_to_other_machines_says_so_in_one_line(tmp_path: Path) -> None:
+    broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
+    controller = f"CONTROLLER://127.0.0.1:{broker.controller_port}"
+    broker.configure({"listeners": f"PLAINTEXT://:{broker.port},{controller}"})
+    with broker:
+        broker.stop()
+    (line,) = [each for each in broker.output_tail().splitlines() if "authentication" in each]
+    assert "WARN listens beyond loopback without authentication" in line
+    assert f"reaches PLAINTEXT://:{broker.port} gets in" in line

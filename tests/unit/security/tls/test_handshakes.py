@@ -1,0 +1,262 @@
+"""Who gets through a handshake and as whom, what the others are told, and what they can cost."""
+
+import asyncio
+import contextlib
+import logging
+import ssl
+from pathlib import Path
+
+import pytest
+from harness.certificates import Identity, client_context
+from unit.network import rig
+from unit.network.rig import OTHER, framed, on_both_loops, run, until
+from unit.security.tls.listeners import (
+    BROKER,
+    MUTUAL,
+    OWN,
+    ROOT,
+    TlsClient,
+    listening,
+    settings_of,
+    tell_principal,
+)
+
+from minikafka.channel.errors import ConnectFailed
+from minikafka.network import handshakes
+from minikafka.network.listeners import Listeners
+from minikafka.security.channel_builder import ChannelBuilder
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
+from minikafka.security.tls.config import ssl_config
+from minikafka.security.tls.factory import SslFactory
+
+TLS_12, TLS_13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
+ALICE = Identity("CN=alice,OU=Sales", ROOT)
+
+
+@pytest.fixture(autouse=True)
+def _info(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO)
+
+
+def context_of(tmp_path: Path, own: Identity | None, version: ssl.TLSVersion = TLS_13):
+    context = client_context(ROOT, own and own.write_pem(tmp_path / "client.pem"))
+    context.minimum_version = context.maximum_version = version
+    return context
+
+
+@pytest.mark.parametrize(
+    ("client_auth", "own", "principal"),
+    [
+        ("required", ALICE, "User:CN=alice,OU=Sales"),
+        ("requested", ALICE, "User:CN=alice,OU=Sales"),
+        ("requested", None, "User:ANONYMOUS"),
+        ("none", ALICE, "User:ANONYMOUS"),
+    ],
+)
+async def test_the_certificate_says_who_it_is(tmp_path: Path, client_auth, own, principal) -> None:
+    async with listening(MUTUAL | {f"{OWN}ssl.client.auth": client_auth}) as listener:
+        assert await listener.principal(context_of(tmp_path, own)) == principal
+
+
+def test_with_sasl_only_the_listeners_own_key_asks_for_a_certificate() -> None:
+    for prefix, client_auth in (("", "none"), (OWN, "required")):
+        settings = settings_of({f"{prefix}ssl.client.auth": "required"})
+        assert ssl_config(settings, "CLIENT", "SASL_SSL").client_auth == client_auth
+
+
+async def test_whom_no_rule_fits_is_not_served(tmp_path: Path, caplog) -> None:
+    rules = {f"{OWN}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=Sales/$1/U"}
+    async with listening(MUTUAL | rules) as listener:
+        assert await listener.principal(context_of(tmp_path, ALICE)) == "User:ALICE"
+        with pytest.raises(EOFError):
+            await listener.principal(context_of(tmp_path, Identity("CN=bob\nWARN", ROOT)))
+    assert r"none of ssl.principal.mapping.rules fits 'CN=bob\nWARN'" in caplog.text
+
+
+REFUSED = {
+    "no certificate was shown": None,
+    "certificate has expired": Identity("CN=alice", ROOT, days=(-9, -1)),
+    "certificate is not yet valid": Identity("CN=alice", ROOT, days=(1, 9)),
+    "signed certificate": Identity("CN=alice"),
+}
+
+
+@on_both_loops
+@pytest.mark.parametrize("version", [TLS_12, TLS_13])
+@pytest.mark.parametrize("reason", REFUSED)
+def test_a_refusal_is_an_alert_and_one_line(tmp_path, caplog, loop_name, version, reason) -> None:
+    async def main() -> None:
+        async with listening(MUTUAL) as listener, rig.client(listener.port) as raw:
+            client = TlsClient(raw, context_of(tmp_path, REFUSED[reason], version))
+
+            async def converse() -> None:
+                await client.shake_hands()
+                await client.ask(OTHER + bytes(1 << 20))  # TLS 1.3 sends before it hears
+
+            with pytest.raises(ssl.SSLError, match="ALERT"):
+                await converse()
+            (line,) = caplog.messages
+            assert line.startswith(f"127.0.0.1:{raw.sock.getsockname()[1]} on CLIENT failed")
+            assert reason in line
+
+    run(loop_name, main())
+
+
+async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> None:
+    async with listening(BROKER.inline()) as listener:
+        with pytest.raises(ssl.SSLCertVerificationError):
+            await listener.principal(client_context(Identity("CN=other")))
+        await until(lambda: not listener.server.connections)
+    assert "the other end has sent the alert: unknown ca" in caplog.text
+
+
+async def test_without_a_key_store_nobody_gets_in(caplog) -> None:
+    async with listening({}) as listener:
+        with pytest.raises(ssl.SSLError, match="ALERT"):
+            await listener.principal()
+    assert ["has no key store" in line for line in caplog.messages] == [True, True]
+
+
+async def test_plaintext_to_tls_and_the_reverse_are_named(caplog) -> None:
+    async with listening(BROKER.inline()) as listener, rig.client(listener.port) as raw:
+        await raw.send(framed(OTHER))
+        assert await raw.read_to_the_end() == bytes.fromhex("15030300020250")  # as Kafka
+    async with rig.serving(tell_principal) as (_, port), rig.client(port) as raw:
+        await raw.send(TlsClient(raw, client_context(ROOT)).hello())
+        assert await raw.read_to_the_end() == b""
+    first, second = caplog.messages
+    assert "the client speaks plaintext, and this listener TLS" in first
+    assert "the client speaks TLS, and this listener plaintext" in second
+
+
+AES_128 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
+
+
+@pytest.mark.parametrize(
+    ("protocols", "suites", "agreed", "refused"),
+    [
+        ("", "", ("TLS_AES_256_GCM_SHA384", "TLSv1.3"), None),
+        ("TLSv1.3", "", ("TLS_AES_256_GCM_SHA384", "TLSv1.3"), TLS_12),
+        ("TLSv1.2,TLSv1.1,TLSv1", "", ("ECDHE-ECDSA-AES256-GCM-SHA384", "TLSv1.2"), TLS_13),
+        ("TLSv1.2,TLSv1.3", AES_128, ("ECDHE-ECDSA-AES128-GCM-SHA256", "TLSv1.2"), TLS_13),
+        ("", "TLS_AES_256_GCM_SHA384", ("TLS_AES_256_GCM_SHA384", "TLSv1.3"), TLS_12),
+    ],
+)
+async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, refused) -> None:
+    chosen = {"ssl.enabled.protocols": protocols, "ssl.cipher.suites": suites}
+    async with listening(BROKER.inline() | chosen) as listener:
+        async with listener.client() as client:
+            assert client.tls.cipher()[:2] == agreed
+        if refused is not None:
+            with pytest.raises(ssl.SSLError, match="ALERT"):
+                await listener.principal(context_of(tmp_path, None, refused))
+    assert ("also offered: TLS_AES_128" in caplog.text) == (suites == "TLS_AES_256_GCM_SHA384")
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("ssl.enabled.protocols", "TLSv1.2,TLS1.3"),
+        ("ssl.enabled.protocols", "TLSv1.1"),
+        ("ssl.cipher.suites", "ECDHE-RSA-AES128-GCM-SHA256"),
+        ("ssl.cipher.suites", "SSL_RSA_WITH_RC4_128_MD5"),
+        ("ssl.endpoint.identification.algorithm", "none"),
+    ],
+)
+def test_a_name_that_cannot_be_followed_ends_the_start(key: str, value: str) -> None:
+    with pytest.raises(SecurityConfigError, match=key):
+        NodeSecurity(settings_of(BROKER.inline() | {key: value}))
+
+
+@pytest.mark.parametrize(("algorithm", "is_checked"), [("HTTPS", True), ("", False)])
+async def test_a_node_checks_the_host_of_another(caplog, algorithm: str, is_checked: bool) -> None:
+    values = MUTUAL | Identity("CN=broker", ROOT, hosts=["elsewhere"]).inline()
+    values["ssl.endpoint.identification.algorithm"] = algorithm
+    builder, asked = ChannelBuilder(tls=SslFactory(settings_of(values), "CLIENT", "SSL")), []
+
+    def serve(exchange, frame) -> None:
+        asked.append(str(exchange.connection.principal))
+        exchange.connection.close("enough")
+
+    async with listening(values, serve) as listener:
+        for _ in range(2):
+            with pytest.raises(ConnectFailed):
+                await builder.open("127.0.0.1", listener.port, client_id="1", timeout_s=30)
+    assert asked == ([] if is_checked else ["User:CN=broker"] * 2)
+    assert caplog.text.count("IP address mismatch") == is_checked
+
+
+@on_both_loops
+def test_a_rush_of_handshakes_holds_up_nobody(loop_name: str) -> None:
+    async def main() -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            listener = await stack.enter_async_context(listening(BROKER.inline()))
+            served = await stack.enter_async_context(listener.client())
+            await served.ask(OTHER)
+            rush = [await stack.enter_async_context(rig.client(listener.port)) for _ in range(200)]
+            await until(lambda: len(listener.server.connections) == 201)
+            hello = TlsClient(rush[0], client_context(ROOT)).hello()
+            for each in rush:
+                each.sock.send(hello)
+            for _ in range(3):
+                await served.ask(OTHER)
+            answered = 0
+            for each in rush:
+                with contextlib.suppress(BlockingIOError):
+                    answered += len(each.sock.recv(1))
+            assert answered < len(rush)
+            assert await listener.principal() == "User:ANONYMOUS"
+
+    run(loop_name, main())
+
+
+async def test_stalled_handshakes_are_bounded_in_number(monkeypatch, caplog) -> None:
+    monkeypatch.setattr(handshakes, "BEGUN_MAX", 2)
+    async with listening(BROKER.inline()) as listener, contextlib.AsyncExitStack() as stack:
+        stalled = [await stack.enter_async_context(rig.client(listener.port)) for _ in range(2)]
+        for each in stalled:
+            await each.send(TlsClient(each, client_context(ROOT)).hello())
+            await each.receive(1)
+        assert await listener.principal() == "User:ANONYMOUS"
+        await stalled[0].read_to_the_end()
+        assert caplog.text.count("the oldest of 2 unfinished TLS handshakes") == 1
+
+
+async def test_stalled_handshakes_are_bounded_in_time(monkeypatch, caplog) -> None:
+    async with listening(BROKER.inline()) as listener:
+        monkeypatch.setattr(handshakes, "HANDSHAKE_TIMEOUT_S", 1)
+        async with rig.client(listener.port) as silent, rig.client(listener.port) as stalled:
+            await stalled.send(b"\x16\x03")
+            async with asyncio.timeout(30):
+                assert await silent.read_to_the_end() == await stalled.read_to_the_end() == b""
+    (line,) = caplog.messages
+    assert "no TLS handshake within 1 s" in line
+
+
+async def test_who_waits_for_a_free_connection_costs_no_handshake() -> None:
+    async with (
+        listening(BROKER.inline() | {f"{OWN}max.connections": "1"}) as listener,
+        listener.client() as first,
+        rig.client(listener.port) as raw,
+    ):
+        second = TlsClient(raw, client_context(ROOT))
+        await raw.send(second.hello())
+        assert await raw.is_silent()
+        first.sock.close()
+        await second.shake_hands()
+        assert await second.ask(OTHER) == b"User:ANONYMOUS"
+
+
+@pytest.mark.parametrize(
+    ("host", "client_auth", "is_named"),
+    [("0.0.0.0", "requested", True), ("0.0.0.0", "required", False), ("localhost", "none", False)],
+)
+async def test_a_listener_open_to_other_machines_is_named(host, client_auth, is_named) -> None:
+    bound = {"listeners": f"CLIENT://{host}:0,PLAINTEXT://127.0.0.1:0"}
+    settings = settings_of(MUTUAL | bound | {"ssl.client.auth": client_auth})
+    listeners = Listeners(settings, NodeSecurity(settings))
+    await listeners.take_ports(settings.listeners)
+    named, (_, _, port) = listeners.unauthenticated(), listeners.addresses[0]
+    listeners.close()
+    assert named == [f"CLIENT://{host}:{port}"] * is_named

@@ -1,0 +1,91 @@
+"""Subjects and mapping rules. What is expected is what Java and Kafka 4.3 gave for the same."""
+
+import pytest
+from harness.certificates import Identity, der
+
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.tls.certificate import distinguished_name, read_certificate
+from minikafka.security.tls.der import read_element
+from minikafka.security.tls.principal_mapper import SslPrincipalMapper
+
+
+@pytest.mark.parametrize(
+    ("written", "javas"),
+    [
+        ("CN=billing,OU=Services,O=Shop,L=Bonn,ST=NRW,C=DE", None),
+        ("UID=jo,DC=example,DC=com,STREET=Main 1", None),
+        (r"CN=Doe\, Jo\+\"\\\<\>\;,O=Müller", None),
+        ("CN=jo+OU=sales", None),
+        (r"CN=\ a b\ ", None),
+        ("CN=a=b#c", r"CN=a\=b\#c"),
+        (
+            "1.2.840.113549.1.9.1=a@b,2.5.4.5=42",
+            "1.2.840.113549.1.9.1=#1603614062,2.5.4.5=#13023432",
+        ),
+    ],
+)
+def test_a_subject_is_spelled_as_java_does(written: str, javas: str | None) -> None:
+    assert read_certificate(Identity(written).der).subject == (javas or written)
+
+
+@pytest.mark.parametrize(
+    ("value", "spelled"),
+    [
+        (der(0x1E, "Jö".encode("utf-16-be")), "CN=Jö"),
+        (der(0x14, "Jö".encode("latin-1")), "CN=Jö"),
+        (der(0x16, "Jö".encode()), "CN=Jö"),
+        (der(0x0C, b"admin\0x"), r"CN=admin\00x"),
+        (der(0x04, b"a"), "CN=#040161"),
+    ],
+)
+def test_the_kinds_of_strings(value: bytes, spelled: str) -> None:
+    name = der(0x30, der(0x31, der(0x30, der(6, b"\x55\x04\x03"), value)))
+    assert distinguished_name(read_element(name)) == spelled
+
+
+ALICE, JURGEN = "CN=alice,OU=Services,O=Shop", "CN=Jürgen M,O=Shop"
+
+
+@pytest.mark.parametrize(
+    ("rules", "subject", "name"),
+    [
+        (",,DEFAULT,", ALICE, ALICE),
+        ("", ALICE, None),
+        ("RULE:^CN=(.*?),OU=Services.*$/$1/", ALICE, "alice"),
+        ("RULE:^CN=(.*?),OU=Services.*$/$1/", JURGEN, None),
+        ("RULE:CN=alice/x/", ALICE, None),
+        ("RULE:^cn=(.*)$/$1/ , DEFAULT", ALICE, ALICE),
+        ("RULE:.*/x/", ALICE, "xx"),
+        (r"RULE:^CN=(\p{Alnum}+),.*$/$1/U", ALICE, "ALICE"),
+        (r"RULE:^CN=(\p{Alnum}+),.*$/$1/U", JURGEN, None),
+        (r"RULE:^CN=([\p{L}\s]+).*$/$1/L", JURGEN, "jürgen m"),
+        (r"RULE:^CN=(\P{Punct}+).*$/$1/", JURGEN, "Jürgen M"),
+        (r"RULE:^CN=([\w-.]+).*$/$1/", JURGEN, "J"),
+        ("RULE:^CN=([a-z&&[^b]]+).*$/$1/", "CN=bob", None),
+        ("RULE:^CN=([a-z&&[^b]]+).*$/$1/", ALICE, "alice"),
+        ("RULE:^CN=(?<who>[^,]+).*$/${who}/", ALICE, "alice"),
+        ("RULE:^CN=([^,]+).*$/$1@$4/", ALICE, "alice@$4"),
+        ("RULE:^CN=([^,]+).*$/$12/", ALICE, "alice2"),
+        ("RULE:^CN=(x)?(.*)$/$1$2/", "CN=bob", "bob"),
+        (r"RULE:^CN=team\/(.*)$/a\/$1/", "CN=team/red", "a/red"),
+        (r"RULE:^CN=(.*)$/\$1/", ALICE, "$1"),
+        ("RULE:^(?i)cn=(.*)$/$1/", "CN=bob", "bob"),
+        (r"RULE:^\QCN=\E(.*)\z/$1/", "CN=bob", "bob"),
+    ],
+)
+def test_the_first_rule_that_fits_gives_the_name(rules: str, subject: str, name: str) -> None:
+    assert SslPrincipalMapper(rules).name_of(subject) == name
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        *("default", "RULE:^CN=(.*)$/$1", "RULE:^CN=(.*)$/$1/LU", "RULE:^CN=(.*)$/$1/L DEFAULT"),
+        *("RULE:^CN=(.*$/$1/", "RULE:a)/x/", "RULE:[a/x/", r"RULE:\p{Nonsense}/x/"),
+        *("RULE:^CN=(.*)$/$/", "RULE:^CN=.*$/$1/", "RULE:(.*)/${who}/", "RULE:a{99999999999}/x/"),
+    ],
+)
+def test_a_rule_that_is_none_is_shown(rule: str) -> None:
+    with pytest.raises(SecurityConfigError) as refusal:
+        SslPrincipalMapper(f"RULE:x/y/,{rule}")
+    assert rule in str(refusal.value)

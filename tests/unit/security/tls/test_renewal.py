@@ -1,0 +1,127 @@
+"""Stores and settings that change while a node runs."""
+
+import ssl
+from pathlib import Path
+
+import pytest
+from harness.certificates import Identity, client_context
+from unit.network.rig import OTHER
+from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TRUSTING, listening, settings_of
+
+from minikafka.metadata.image import BROKER_RESOURCE, MetadataImage
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
+
+RENEWED = Identity("CN=Broker", ROOT, hosts=["localhost", "127.0.0.1", "more"])
+OTHER_ROOT = Identity("CN=other root")
+
+
+async def test_new_connections_get_the_new_certificate_and_open_ones_go_on() -> None:
+    async with listening(BROKER.inline()) as listener, listener.client() as before:
+        listener.security.reconfigure(settings_of(RENEWED.inline(OWN)))
+        assert await listener.shown() == RENEWED.der
+        assert await before.ask(OTHER) == b"User:ANONYMOUS"
+
+
+async def test_a_file_is_read_again_only_when_its_path_is_set(tmp_path: Path) -> None:
+    values = {f"{OWN}ssl.keystore.location": BROKER.write_pem(tmp_path / "broker.pem")}
+    image = MetadataImage()
+    async with listening(values) as listener:
+        await listener.security.start(image)
+        RENEWED.write_pem(tmp_path / "broker.pem")
+        listener.security.reconfigure(settings_of(values))
+        assert await listener.shown() == BROKER.der
+        image.configs[BROKER_RESOURCE, "1"] = values
+        listener.security.reconfigure(settings_of(values))
+        assert await listener.shown() == RENEWED.der
+
+
+def test_a_damaged_file_refuses_only_the_change_that_names_it(tmp_path: Path) -> None:
+    values = {f"{OWN}ssl.keystore.location": BROKER.write_pem(tmp_path / "broker.pem")}
+    security = NodeSecurity(settings_of(values))
+    (tmp_path / "broker.pem").write_text("half")
+    security.validate(settings_of(values), ["log.retention.ms"])
+    with pytest.raises(SecurityConfigError, match="neither JKS"):
+        security.validate(settings_of(values), values)
+
+
+@pytest.mark.parametrize(
+    ("renewed", "allowance"),
+    [
+        (Identity("CN=somebody", ROOT), "ssl.allow.dn.changes"),
+        (Identity("CN=broker", ROOT, hosts=["localhost"]), "ssl.allow.san.changes"),
+    ],
+)
+async def test_other_names_must_be_allowed(renewed: Identity, allowance: str, caplog) -> None:
+    async with listening(BROKER.inline()) as listener:
+        with pytest.raises(SecurityConfigError, match=allowance):
+            listener.security.validate(settings_of(renewed.inline()))
+        listener.security.reconfigure(settings_of(renewed.inline()))  # as if nobody had asked
+        assert await listener.shown() == BROKER.der
+        assert "it goes on with the stores" in caplog.text
+        listener.security.reconfigure(settings_of(renewed.inline() | {allowance: "true"}))
+        assert await listener.shown() == renewed.der
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+async def test_no_session_is_resumed_past_a_new_trust_store(tmp_path: Path, version) -> None:
+    context = client_context(ROOT, Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem"))
+    context.maximum_version = version
+
+    async def resume(session: ssl.SSLSession | None) -> ssl.SSLSession:
+        async with listener.client(context, session) as client:
+            assert await client.ask(OTHER) == b"User:CN=alice"
+            assert client.tls.session_reused == (session is not None)
+            return client.tls.session
+
+    async with listening(MUTUAL) as listener:
+        session = await resume(await resume(None))
+        distrusting = MUTUAL | {f"{OWN}ssl.truststore.certificates": OTHER_ROOT.pem}
+        listener.security.reconfigure(settings_of(distrusting))
+        with pytest.raises(ssl.SSLError, match="ALERT"):
+            await resume(session)
+
+
+async def test_what_is_asked_of_clients_changes_for_new_connections() -> None:
+    async with listening(BROKER.inline() | TRUSTING) as listener:
+        listener.security.reconfigure(settings_of(MUTUAL))
+        with pytest.raises(ssl.SSLError, match="ALERT"):
+            await listener.principal()
+
+
+def test_brokers_change_their_authority_in_steps_that_keep_them_together() -> None:
+    old = MUTUAL | {"inter.broker.listener.name": "CLIENT"}
+    both = {"ssl.truststore.certificates": ROOT.pem + OTHER_ROOT.pem}
+    key = Identity("CN=broker", OTHER_ROOT).inline()
+    new = key | {"ssl.truststore.certificates": OTHER_ROOT.pem}
+    security = NodeSecurity(settings_of(old))
+    for too_fast in (key, new, both | key):
+        with pytest.raises(SecurityConfigError, match="could not connect to each other"):
+            security.validate(settings_of(old | too_fast))
+    for step in (both, both | key, new):
+        security.validate(settings_of(old | step))
+        security.reconfigure(settings_of(old | step))
+
+
+ADDED = {
+    "listeners": "CLIENT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0",
+    "listener.security.protocol.map": "CLIENT:SSL,PLAINTEXT:PLAINTEXT,SSL:SSL",
+    "listener.name.ssl.ssl.keystore.key": "none",
+}
+
+
+@pytest.mark.parametrize(
+    ("after", "said"),
+    [
+        (TRUSTING, "key store is neither added nor removed"),
+        (BROKER.inline(), "trust store is not removed"),
+        (MUTUAL | ADDED, "the listener SSL: ssl.keystore.key"),
+        (
+            MUTUAL | {"listener.security.protocol.map": "CLIENT:PLAINTEXT,PLAINTEXT:PLAINTEXT"},
+            "Security protocol cannot be updated for existing listener CLIENT",
+        ),
+    ],
+)
+def test_what_a_running_broker_refuses(after: dict[str, str], said: str) -> None:
+    with pytest.raises(SecurityConfigError, match=said):
+        NodeSecurity(settings_of(MUTUAL)).validate(settings_of(after))

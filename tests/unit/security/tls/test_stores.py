@@ -1,0 +1,212 @@
+"""Key stores and trust stores in every format, and what is said of those that are no good."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from cryptography.hazmat.primitives.serialization import PrivateFormat
+from harness.certificates import Identity, client_context, jks, pkcs12_trust_store
+from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
+
+from minikafka.broker.configuration import load
+from minikafka.broker.image_secrets import image_secrets
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
+from minikafka.security.tls.config import ssl_config
+from minikafka.security.tls.stores import read_stores
+from minikafka.settings.declare import SettingError
+from minikafka.settings.properties import parse_properties
+
+MIDDLE = Identity("CN=middle", ROOT, is_authority=True)
+LEAF = Identity("CN=broker", MIDDLE)
+STRANGER = Identity("CN=stranger")
+OLD_FORM = PrivateFormat.TraditionalOpenSSL
+STORE, KEY = {"ssl.keystore.password": "hush-störe"}, {"ssl.key.password": "hush-key"}
+
+
+def stored(tmp_path: Path, content: bytes | str, kind: str = "keystore") -> dict[str, str]:
+    path = tmp_path / f"{kind}.jks"
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+    return {f"ssl.{kind}.location": str(path)}
+
+
+KEY_STORES = {
+    "JKS": (jks("hush-störe", [LEAF]), STORE),
+    "JKS with more in it": (jks("hush-störe", [LEAF, BROKER], [ROOT], "hush-key"), STORE | KEY),
+    "PKCS12 with more in it": (LEAF.pkcs12("hush-störe", [STRANGER]), STORE),
+    "PEM, the key last": (f"Bag Attributes\n{LEAF.chain_pem}text\n{LEAF.key_pem()}", {}),
+    "PEM from Windows": ((LEAF.key_pem() + LEAF.chain_pem).replace("\n", "\r\n"), {}),
+    "PEM, encrypted": (LEAF.key_pem("hush-key") + LEAF.chain_pem, KEY),
+    "PEM, OpenSSL's old form": (LEAF.key_pem("hush-key", OLD_FORM) + LEAF.chain_pem, KEY),
+}
+
+
+@pytest.mark.parametrize("name", KEY_STORES)
+async def test_a_client_that_knows_only_the_root_gets_the_chain(tmp_path: Path, name: str) -> None:
+    content, passwords = KEY_STORES[name]
+    values = stored(tmp_path, content) | passwords | {"ssl.keystore.type": "PKCS12"}
+    async with listening(values) as listener:
+        assert await listener.shown() == LEAF.der
+
+
+@pytest.mark.parametrize("joint", [" ", ""])
+async def test_inline_pem_needs_no_line_breaks(joint: str) -> None:
+    values = {key: text.replace("\n", joint) for key, text in LEAF.inline(OWN).items()}
+    async with listening(values) as listener:
+        assert await listener.shown() == LEAF.der
+
+
+async def test_a_listeners_own_store_goes_before_the_general_one() -> None:
+    async with listening(BROKER.inline() | LEAF.inline(OWN)) as listener:
+        assert await listener.shown() == LEAF.der
+
+
+async def test_rsa_of_1024_bits_is_served_as_by_java() -> None:
+    old, context = Identity("CN=broker", ROOT, rsa_bits=1024), client_context(ROOT)
+    context.set_ciphers("DEFAULT:@SECLEVEL=1")
+    async with listening(old.inline()) as listener:
+        assert await listener.principal(context) == "User:ANONYMOUS"
+
+
+@pytest.mark.parametrize(
+    ("content", "password", "trusted"),
+    [
+        (jks("secret", trusted=[ROOT, STRANGER]), "", [ROOT, STRANGER]),
+        (jks("secret", [LEAF], [STRANGER]), "secret", [STRANGER, LEAF]),
+        (pkcs12_trust_store("secret", ROOT, STRANGER), "secret", [ROOT, STRANGER]),
+        (LEAF.pkcs12("secret"), "secret", [LEAF]),
+        (LEAF.pkcs12("secret", [ROOT]), "secret", [LEAF, ROOT]),
+        (ROOT.pem + STRANGER.pem, "", [ROOT, STRANGER]),
+    ],
+    ids=["JKS", "JKS with a key", "PKCS12", "PKCS12 with a key", "and with its root", "PEM"],
+)
+def test_what_is_trusted(tmp_path: Path, content: bytes, password: str, trusted: list) -> None:
+    values = stored(tmp_path, content, "truststore") | {"ssl.truststore.password": password}
+    stores = read_stores(ssl_config(settings_of(values), "CLIENT", "SSL"))
+    assert {each.der for each in stores.trusted} == {each.der for each in trusted}
+
+
+@pytest.mark.parametrize("anchor", ["intermediate", "own"])
+async def test_every_trusted_certificate_is_an_anchor(tmp_path: Path, anchor: str) -> None:
+    alice = Identity("CN=alice", MIDDLE)
+    alone = tmp_path / "alice.pem"
+    alone.write_text(alice.key_pem() + alice.pem)
+    trusted = {"ssl.truststore.certificates": (alice if anchor == "own" else MIDDLE).pem}
+    async with listening(MUTUAL | trusted) as listener:
+        assert await listener.principal(client_context(ROOT, str(alone))) == "User:CN=alice"
+
+
+BAD_STORES = {
+    "password is wrong, or the file": (jks("hush-other", [LEAF]), STORE),
+    "password of its key": (jks("hush-störe", [LEAF], key_password="hush-other"), STORE | KEY),
+    "needs ssl.keystore.password": (jks("hush-störe", [LEAF]), {}),
+    "cut short": (jks("hush-störe", [LEAF])[:-30], STORE),
+    "no private key": (jks("hush-störe", trusted=[ROOT]), STORE),
+    "password is wrong, its key": (LEAF.pkcs12("hush-other"), STORE),
+    "wrong or missing": (LEAF.key_pem("hush-key") + LEAF.pem, {}),
+    "does not belong to its first certificate": (LEAF.key_pem() + MIDDLE.pem + LEAF.pem, {}),
+    "no certificate": (LEAF.key_pem(), {}),
+    "0 private keys": (LEAF.pem, {}),
+    "neither JKS, PKCS12 nor PEM": ("hush-text", STORE),
+}
+
+
+@pytest.mark.parametrize("said", BAD_STORES)
+def test_a_bad_store_ends_the_start_and_shows_no_secret(tmp_path: Path, said: str) -> None:
+    content, passwords = BAD_STORES[said]
+    with pytest.raises(SecurityConfigError, match=said) as refusal:
+        NodeSecurity(settings_of(stored(tmp_path, content) | passwords))
+    assert f"the listener CLIENT: ssl.keystore.location={tmp_path}" in str(refusal.value)
+    assert "hush" not in str(refusal.value)
+    assert LEAF.key_pem().splitlines()[1] not in str(refusal.value)
+
+
+def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    for name, said in (("pipe", "not a file"), ("none", "No such file"), ("a\0b", "null")):
+        with pytest.raises(SecurityConfigError, match=said):
+            NodeSecurity(settings_of({"ssl.keystore.location": f"{tmp_path}/{name}"}))
+
+
+@pytest.mark.parametrize(
+    ("values", "said"),
+    [
+        ({"ssl.keystore.key": LEAF.key_pem()}, "need each other"),
+        (LEAF.inline() | {"ssl.keystore.location": "x"}, "exclude each other"),
+        (MUTUAL | {"ssl.truststore.location": "x"}, "exclude each other"),
+        (LEAF.inline() | {"ssl.truststore.password": "x"}, "no ssl.truststore.location"),
+        (STORE, "no ssl.keystore.location"),
+        (MUTUAL | {"ssl.truststore.certificates": LEAF.key_pem()}, "no certificate"),
+        ({"inter.broker.listener.name": "CLIENT"}, "no key store"),
+        (LEAF.inline() | {"inter.broker.listener.name": "CLIENT"}, "could not connect to each"),
+    ],
+)
+def test_settings_that_cannot_work_end_the_start(values: dict[str, str], said: str) -> None:
+    with pytest.raises(SecurityConfigError, match=said):
+        NodeSecurity(settings_of(values))
+
+
+def test_a_key_pasted_without_backslashes_is_not_printed_as_unknown_keys() -> None:
+    loaded = load(parse_properties(f"ssl.keystore.key={LEAF.key_pem()}"))
+    with pytest.raises(SettingError, match="needs a backslash"):
+        loaded.settings()
+
+
+def test_only_pkcs12_needs_the_extra_and_no_key_is_written(tmp_path: Path) -> None:
+    (tmp_path / "a.jks").write_bytes(jks("secret", [LEAF]))
+    (tmp_path / "b.jks").write_bytes(LEAF.pkcs12("secret"))
+    program = """
+import os, sys
+from minikafka.security.tls.factory import SslFactory
+from minikafka.settings.broker import BrokerSettings
+def watch(event, said):
+    if event == "open" and not isinstance(said[0], int) and said[2] & (os.O_WRONLY | os.O_RDWR):
+        print("writes", said[0])
+sys.addaudithook(watch)
+sys.modules["cryptography"] = None
+for path in sys.argv[1:]:
+    values = {"ssl.keystore.location": path, "ssl.keystore.password": "secret"}
+    print(SslFactory(BrokerSettings.parse(values), "A", "SSL").contexts.stores.keys)
+"""
+    command = [sys.executable, "-B", "-c", program, tmp_path / "a.jks", tmp_path / "b.jks"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert done.stdout == "(KeyEntry(CN=broker),)\n"
+    assert "b.jks: it is PKCS12, which needs the extra minikafka[security]" in done.stderr
+
+
+IMAGE = {
+    "KAFKA_ADVERTISED_LISTENERS": "SSL://localhost:9093",
+    "KAFKA_SSL_KEYSTORE_FILENAME": "k.jks",
+    "KAFKA_SSL_KEYSTORE_CREDENTIALS": "password",
+    "KAFKA_SSL_KEY_CREDENTIALS": "password",
+    "KAFKA_SSL_TRUSTSTORE_FILENAME": "t.jks",
+    "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": "absent",
+}
+
+
+def test_the_variables_of_the_images_name_files(tmp_path: Path) -> None:
+    (tmp_path / "password").write_text("secret\n")
+    (tmp_path / "t.jks").touch()
+    assert image_secrets(IMAGE, str(tmp_path)) == {
+        "ssl.keystore.location": f"{tmp_path}/k.jks",
+        "ssl.keystore.password": "secret",
+        "ssl.key.password": "secret",
+        "ssl.truststore.location": f"{tmp_path}/t.jks",
+    }
+    with pytest.raises(FileNotFoundError, match="absent"):
+        image_secrets(IMAGE | {"KAFKA_SSL_CLIENT_AUTH": "required"}, str(tmp_path))
+
+
+def test_where_the_images_ignore_them_they_only_fill_in(tmp_path: Path) -> None:
+    (tmp_path / "password").write_text("secret\n")
+    environ = {
+        "KAFKA_SSL_KEYSTORE_FILENAME": f"{tmp_path}/absent",
+        "KAFKA_SSL_KEYSTORE_CREDENTIALS": f"{tmp_path}/password",
+        "KAFKA_SSL_KEY_CREDENTIALS": f"{tmp_path}/password",
+        "KAFKA_SSL_KEY_PASSWORD": "given",
+    }
+    loaded = load(None, environ=environ)
+    assert loaded.values == {"ssl.keystore.password": "secret", "ssl.key.password": "given"}
+    assert loaded.unknown == []
