@@ -20,6 +20,7 @@ from minikafka.broker.banner import Addresses
 from minikafka.broker.broker import Broker
 from minikafka.broker.server import StartError
 from minikafka.extras import install_hint
+from minikafka.network.listeners import warn_of_unauthenticated
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
@@ -159,12 +160,7 @@ async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
 
 
 def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement | None) -> None:
-    if unauthenticated := broker.unauthenticated:
-        _LOG.warning(
-            "listens beyond loopback without authentication: whoever reaches %s gets in, as "
-            "User:ANONYMOUS",
-            ", ".join(unauthenticated),
-        )
+    warn_of_unauthenticated(broker.unauthenticated)
     _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
     # In Kafka's words, for which test harnesses and container tools wait before they go on.
     if settings.is_broker:

@@ -17,7 +17,7 @@ from minikafka.network.limits import (
 from minikafka.network.server import Server
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from minikafka.metadata.image import QuotaEntity
     from minikafka.network.exchange import Exchange, Serve
@@ -85,6 +85,8 @@ class Listeners:
             name, listener.host, listener.port, security=security, accept=self._is_accepting
         )
         self.configured[name] = listener
+        if self._is_accepting:  # the process names those of its start together
+            warn_of_unauthenticated([a for a in self.unauthenticated() if a.startswith(f"{name}:")])
 
     def close_port(self, name: str, port: int) -> None:
         """Give back a former port of a listener; connections that came by it stay."""
@@ -176,6 +178,16 @@ class Listeners:
 def reachable_host(host: str) -> str:
     """The host that others connect to: this machine's name for a listener on all addresses."""
     return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
+
+
+def warn_of_unauthenticated(addresses: Sequence[str]) -> None:
+    """One line for what `Listeners.unauthenticated` has found; none if that is nothing."""
+    if addresses:
+        logger.warning(
+            "listens beyond loopback without authentication: whoever reaches %s gets in, as "
+            "User:ANONYMOUS",
+            ", ".join(addresses),
+        )
 
 
 def _is_loopback(ip: str) -> bool:

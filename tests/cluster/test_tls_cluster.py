@@ -77,7 +77,8 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
             Consumer(bootstrap, "orders", ssl=context, **COMMITTED) as consumer,
             asyncio.timeout(60),
         ):
-            assert sorted([(await anext(consumer)).value for _ in values]) == values
+            records = aiter(consumer)
+            assert sorted([(await anext(records)).value for _ in values]) == values
         cluster.wait_in_sync("orders")
     for node in cluster.nodes:
         log = node.output_file.read_text()
