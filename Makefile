@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed setting-effects tools test-kit bench answers clean
+.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools test-kit bench answers clean
 
 ##@ Every day
 
@@ -53,7 +53,7 @@ foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
 
 interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absent is a failure
-	$(PYTEST) -m 'interop and not mixed and not kills' -n 3 --dist loadfile --no-loadscope-reorder \
+	$(PYTEST) -m 'interop and not mixed and not kills and not secured' -n 3 --dist loadfile --no-loadscope-reorder \
 		tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
@@ -73,6 +73,9 @@ soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for lea
 
 mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
 	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
+
+security: foreign  ## every client over every kind of listener and mechanism; about two minutes
+	$(PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)
 
 setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafka and minikafka; ten minutes
 	PYTHONPATH=tests $(BIN)/python -c 'from harness import apache; apache.install()'

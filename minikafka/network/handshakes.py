@@ -1,6 +1,6 @@
 """The TLS handshakes of a server take turns, so that they hold up nobody who is through with his.
 
-A step of a handshake costs up to a millisecond of signing or verifying, and anybody can ask for a
+A step of a handshake costs milliseconds of signing or verifying, and anybody can ask for a
 thousand at once. They are taken in slices, between which the loop serves everything else.
 """
 

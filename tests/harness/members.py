@@ -16,6 +16,16 @@ from harness.client_process import PATIENCE_S, ClientProcess, python_command
 
 HEARTBEAT_MS = 500
 
+_SECURITY = {
+    "security.protocol": "security",
+    "ssl.ca.location": "ca",
+    "ssl.certificate.location": "certificate",
+    "ssl.key.location": "certificate",
+    "sasl.mechanism": "mechanism",
+    "sasl.username": "user",
+    "sasl.password": "password",
+}
+
 
 class Library(NamedTuple):
     """A client library, used with its own default assignor."""
@@ -85,6 +95,8 @@ class Member(ClientProcess):
         }
         if instance is not None:
             settings["instance"] = instance
+        if library.name == "confluent-kafka":
+            settings |= librdkafka_security(options)
         super().__init__(library.program(), settings | options)
 
     @property
@@ -134,6 +146,7 @@ class KcatMember(Member):
         }
         if "instance" in settings:
             properties["group.instance.id"] = settings["instance"]
+        properties |= librdkafka_security(settings)
         arguments = ["-b", settings["bootstrap"], "-u", "-E", "-f", "%p %o %s\\n"]
         for key, value in properties.items():
             arguments += ["-X", f"{key}={value}"]
@@ -158,6 +171,15 @@ class KcatMember(Member):
         self.process.send_signal(signal.SIGTERM)
         self._ended()
         assert self.process.returncode == 0, self.story()
+
+
+def librdkafka_security(given: dict[str, str]) -> dict[str, str]:
+    """Its properties for a member's arguments. It makes its unsigned tokens itself."""
+    found = {key: given[argument] for key, argument in _SECURITY.items() if argument in given}
+    if given.get("mechanism") == "OAUTHBEARER":
+        found["enable.sasl.oauthbearer.unsecure.jwt"] = "true"
+        found["sasl.oauthbearer.config"] = f"principal={given['user']}"
+    return found
 
 
 def member_class(library: Library) -> type[Member]:

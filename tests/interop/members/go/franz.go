@@ -42,7 +42,7 @@ func startFranz(given settings) member {
 	if given["protocol"] == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := kgo.NewClient(append(options, franzSecurity(given)...)...)
 	must(err)
 	f.client = client
 	go f.read()

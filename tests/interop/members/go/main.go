@@ -2,7 +2,10 @@
 //
 // Arguments are key=value: library, bootstrap, topic, group, client, session_ms, heartbeat_ms and
 // optionally instance, isolation=read_committed and protocol=consumer (KIP-848, with which the broker
-// sets session and heartbeat). It reads and says what happens, a line of JSON for each event:
+// sets session and heartbeat). For a secured listener: security (its protocol), ca and certificate (PEM
+// files, the second with its key), mechanism, user and password (for OAUTHBEARER the token).
+//
+// It reads and says what happens, a line of JSON for each event:
 //
 //	{"event":"owns","partitions":[…]}                     all it has, whenever that was changed
 //	{"event":"record","partition":…,"offset":…,"value":…}

@@ -33,6 +33,7 @@ func startSarama(given settings) member {
 	if given["isolation"] == "read_committed" {
 		config.Consumer.IsolationLevel = sarama.ReadCommitted
 	}
+	secureSarama(config, given)
 	group, err := sarama.NewConsumerGroup(strings.Split(given["bootstrap"], ","), given["group"], config)
 	must(err)
 	s := &saramaMember{group: group, topic: given["topic"]}

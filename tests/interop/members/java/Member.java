@@ -46,6 +46,7 @@ final class Member {
         if (given.containsKey("instance")) {
             settings.put("group.instance.id", given.get("instance"));
         }
+        secure(settings, given);
         consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(List.of(given.get("topic")), new ConsumerRebalanceListener() {
             @Override
@@ -60,6 +61,28 @@ final class Member {
                 sayOwns();
             }
         });
+    }
+
+    private static void secure(Properties settings, Map<String, String> given) {
+        settings.put("security.protocol", given.getOrDefault("security", "PLAINTEXT"));
+        Map.of("ca", "ssl.truststore", "certificate", "ssl.keystore").forEach((argument, store) -> {
+            if (given.containsKey(argument)) {
+                settings.put(store + ".type", "PEM");
+                settings.put(store + ".location", given.get(argument));
+            }
+        });
+        if (given.containsKey("mechanism")) {
+            String login = " required username=\"%1$s\" password=\"%2$s\";";
+            String entry = switch (given.get("mechanism")) {
+                case "PLAIN" -> "plain.PlainLoginModule" + login;
+                case "OAUTHBEARER" -> "oauthbearer.OAuthBearerLoginModule required"
+                    + " unsecuredLoginStringClaim_sub=\"%1$s\";";
+                default -> "scram.ScramLoginModule" + login;
+            };
+            settings.put("sasl.mechanism", given.get("mechanism"));
+            settings.put("sasl.jaas.config", "org.apache.kafka.common.security."
+                + entry.formatted(given.get("user"), given.get("password")));
+        }
     }
 
     private void sayOwns() {

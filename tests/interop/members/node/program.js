@@ -1,6 +1,7 @@
 // What the programs by kafkajs share: their arguments, their events and the client.
 "use strict";
 
+const { readFileSync } = require("node:fs");
 const { Kafka, logLevel } = require("kafkajs");
 
 const given = Object.fromEntries(
@@ -19,9 +20,18 @@ function fail(error) {
   process.exit(1);
 }
 
+const own = given.certificate && readFileSync(given.certificate);
+
 const kafka = new Kafka({
   brokers: given.bootstrap.split(","),
   clientId: given.client,
+  ssl: given.ca && { ca: readFileSync(given.ca), cert: own, key: own },
+  sasl: given.mechanism && {
+    mechanism: given.mechanism,
+    username: given.user,
+    password: given.password,
+    oauthBearerProvider: async () => ({ value: given.password }),
+  },
   logLevel: logLevel.NOTHING,
   // Without them a broker that restarts ends the consumer after five attempts.
   retry: { retries: 100, maxRetryTime: 1000 },

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import queue
+import ssl
 import sys
 import threading
 import warnings
@@ -39,6 +40,40 @@ class Commands:
         return None if self._queue.empty() else self._queue.get()
 
 
+def ssl_context(given: dict[str, str]) -> ssl.SSLContext | None:
+    if "ca" not in given:
+        return None
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(given["ca"])
+    if "certificate" in given:
+        context.load_cert_chain(given["certificate"])
+    return context
+
+
+def security(given: dict[str, str], tokens: object) -> dict[str, Any]:
+    """As kafka-python and aiokafka take it."""
+    if "security" not in given:
+        return {}
+    return {
+        "security_protocol": given["security"],
+        "ssl_context": ssl_context(given),
+        "sasl_mechanism": given.get("mechanism"),
+        "sasl_plain_username": given.get("user"),
+        "sasl_plain_password": given.get("password"),
+        "sasl_oauth_token_provider": tokens,
+    }
+
+
+def sdk_security(given: dict[str, str]) -> dict[str, Any]:
+    options: dict[str, Any] = {"ssl": ssl_context(given)} if "ca" in given else {}
+    if given.get("mechanism") == "OAUTHBEARER":
+        options["sasl_token_provider"] = lambda: given["password"]
+    elif "mechanism" in given:
+        options["sasl_mechanism"] = given["mechanism"]
+        options |= {"sasl_username": given["user"], "sasl_password": given["password"]}
+    return options | {"security_protocol": given.get("security", "PLAINTEXT")}
+
+
 def run_confluent(given: dict[str, str], commands: Commands) -> None:
     """confluent-kafka, that is librdkafka."""
     import confluent_kafka
@@ -59,6 +94,7 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
         settings["isolation.level"] = given["isolation"]
     if "instance" in given:
         settings["group.instance.id"] = given["instance"]
+    settings |= {key: value for key, value in given.items() if "." in key}  # its own, of security
     consumer = confluent_kafka.Consumer(settings)
     consumer.subscribe(
         [given["topic"]],
@@ -85,6 +121,11 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
 def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
     warnings.simplefilter("ignore")
     import kafka  # type: ignore[import-untyped]  # has none
+    from kafka.net.sasl.oauth import AbstractTokenProvider  # type: ignore[import-untyped]  # too
+
+    class Tokens(AbstractTokenProvider):  # type: ignore[misc]  # untyped
+        def token(self) -> str:
+            return given["password"]
 
     class Listener(kafka.ConsumerRebalanceListener):  # type: ignore[misc]  # untyped
         def on_partitions_revoked(self, revoked: object) -> None:
@@ -103,6 +144,7 @@ def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
         auto_offset_reset="earliest",
         isolation_level=given.get("isolation", "read_uncommitted"),
         enable_auto_commit=False,
+        **security(given, Tokens()),
     )
     consumer.subscribe([given["topic"]], listener=Listener())
     # A leader that learns of the partitions only when it has assigned them begins a rebalance.
@@ -127,6 +169,11 @@ def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
 
 async def run_aiokafka(given: dict[str, str], commands: Commands) -> None:
     import aiokafka  # type: ignore[import-untyped]  # has none
+    from aiokafka.abc import AbstractTokenProvider  # type: ignore[import-untyped]  # too
+
+    class Tokens(AbstractTokenProvider):  # type: ignore[misc]  # untyped
+        async def token(self) -> str:
+            return given["password"]
 
     class Listener(aiokafka.ConsumerRebalanceListener):  # type: ignore[misc]  # untyped
         def on_partitions_revoked(self, revoked: object) -> None:
@@ -145,6 +192,7 @@ async def run_aiokafka(given: dict[str, str], commands: Commands) -> None:
         auto_offset_reset="earliest",
         isolation_level=given.get("isolation", "read_uncommitted"),
         enable_auto_commit=False,
+        **security(given, Tokens()),
     )
     consumer.subscribe([given["topic"]], listener=Listener())
     await consumer.start()
@@ -184,6 +232,7 @@ async def run_sdk(given: dict[str, str], commands: Commands) -> None:
         auto_commit_ms=None,
         on_assigned=owns,
         on_revoked=owns,
+        **sdk_security(given),
     )
     async with consumer:
         while True:
