@@ -175,7 +175,7 @@ class Channel(FrameReceiver):
             if self._timer is None or self._timer.when() > deadline:
                 self._set_timer(deadline)
         if self._transport.is_closing():
-            return  # `connection_lost` is due and fails the request; uvloop would raise here
+            return  # `connection_lost` is due and fails the request; asyncio warns of such writes
         if size < _JOINED_BELOW_BYTES:
             self._transport.write(b"".join((head, tail, *body)))
         else:

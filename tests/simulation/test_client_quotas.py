@@ -91,28 +91,33 @@ async def test_a_consumer_gets_every_record_at_its_rate(world: World, size: int)
 async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> None:
     await world.create()
     await fill(world, 10, 5000)
+    await world.admin.create_partitions(world.name, 2)
     await limit(world, consumer_byte_rate=10_000)
 
-    async def fetch(offset: int | None, **session: int) -> FetchResponse:
-        wanted = FetchPartition(fetch_offset=offset or 0, partition_max_bytes=16_000)
-        topics = [] if offset is None else [FetchTopic(topic=world.name, partitions=[wanted])]
+    async def fetch(offsets: list[int], **session: int) -> FetchResponse:
+        wanted = [
+            FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=16_000)
+            for index, offset in enumerate(offsets)
+        ]
+        topics = [FetchTopic(topic=world.name, partitions=wanted)] if wanted else []
         return await channel.call(
             FetchRequest(topics=topics, **session), FetchResponse, 30, at_most=12
         )
 
     async with impatient(world) as channel:
-        session_id = (await fetch(0, session_epoch=0)).session_id
+        session_id = (await fetch([0], session_epoch=0)).session_id
         began = now()
-        withheld = await fetch(3, session_id=session_id, session_epoch=1)
+        withheld = await fetch([3, 0], session_id=session_id, session_epoch=1)
         assert (withheld.responses, withheld.session_id) == ([], session_id)
         assert now() - began < 0.2
         assert 900 < withheld.throttle_time_ms <= 1200
-        unopened = await fetch(3, session_epoch=0)
+        unopened = await fetch([3], session_epoch=0)
         assert now() - began > 0.9
         assert (unopened.responses, unopened.session_id) == ([], 0)
         await asyncio.sleep(3)
-        (topic,) = (await fetch(None, session_id=session_id, session_epoch=2)).responses
-        assert topic.partitions[0].records
+        (topic,) = (await fetch([], session_id=session_id, session_epoch=2)).responses
+        told = {each.partition_index: bool(each.records) for each in topic.partitions}
+        assert told == {0: True, 1: False}
 
 
 @scenario(simulated="3")

@@ -85,6 +85,11 @@ async def test_what_java_accepts(tmp_path: Path, chain: list[Issued], trusted: I
     await connect(tmp_path, chain, "localhost", ssl_cafile=tmp_path / "ca.pem")
 
 
+async def test_a_directory_of_cas(tmp_path: Path) -> None:
+    (tmp_path / "dcaaf7f0.0").write_text(ROOT.pem)  # as `openssl rehash` names CN=root
+    await connect(tmp_path, [BROKER], "localhost", ssl_cafile=tmp_path)
+
+
 async def test_a_final_dot_and_a_ca_in_one_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

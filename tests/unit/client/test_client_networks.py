@@ -12,7 +12,7 @@ import pytest
 import uvloop
 from harness.scripted import TOPIC, ScriptedCluster
 
-from minikafka.channel.connector import open_channel
+from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ConnectionLost
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import decoder, encode
@@ -20,6 +20,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsResponse
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.protocol.messages.produce import ProduceRequest, ProduceResponse
+from minikafka.runtime.tasks import let_loop_poll
 from minikafka_client import Admin, BrokerError, DeliveryTimeout, Producer, Timeout
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import ClientConfig
@@ -141,20 +142,26 @@ async def test_keepalive_is_sooner_than_a_gateway(scripted: ScriptedCluster, ena
 
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
 @pytest.mark.parametrize("size", [10, 100_000])
-def test_a_request_just_after_a_reset_fails_as_lost(new_loop: Callable[[], Any], size: int) -> None:
+def test_a_request_just_after_a_reset_fails_as_lost(
+    new_loop: Callable[[], Any], size: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A loop learns of it a turn before it tells the protocol."""
+
     async def main() -> None:
-        scripted = ScriptedCluster()
-        await scripted.nodes[0].start()
-        channel = await open_channel(
-            "127.0.0.1", scripted.nodes[0].port, client_id="", timeout_s=30
-        )
-        channel._transport.abort()  # as a loop does; it tells the protocol in its next turn
-        request = ProduceRequest(transactional_id="x" * min(size, 30_000))
-        try:
-            with pytest.raises(ConnectionLost):
-                await channel.call(request, ProduceResponse, 30)
-        finally:
-            await scripted.nodes[0].stop()
+        loop, failures = asyncio.get_running_loop(), []
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            address = server.getsockname()
+            _, channel = await loop.create_connection(lambda: Channel(address, None), *address)
+            with server.accept()[0] as peer:
+                peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        while channel.closed is None:
+            for _ in range(10):
+                channel.submit(
+                    ApiKey.PRODUCE, 3, [bytes(size)], 30, lambda *got: failures.append(got[2])
+                )
+            await let_loop_poll()
+        assert set(map(type, failures)) == {ConnectionLost}
+        assert caplog.messages == []
 
     with asyncio.Runner(loop_factory=new_loop) as runner:
         runner.run(main())
