@@ -50,7 +50,8 @@ _LAZY_NAMES: Final = {
         "TransactionDescription TransactionListing ClusterDescription ConfigEntry "
         "ConfigOperation ConfigSource CreatedTopic FeatureLevels LogDirDescription NewTopic "
         "ProducerDescription QuorumDescription QuorumReplica Reassignment ReplicaSize "
-        "ResourceType TopicDescription"
+        "ResourceType TopicDescription "
+        "Acl AclFilter AclOperation AclResourceType PatternType PermissionType"
     ),
     "assignors": ("Assignor Subscription"),
     "consumer": ("Consumer RebalanceHook Stall"),
@@ -66,6 +67,10 @@ _LAZY_NAMES: Final = {
 
 if TYPE_CHECKING:
     from minikafka_client.admin import (
+        Acl,
+        AclFilter,
+        AclOperation,
+        AclResourceType,
         Admin,
         ClusterDescription,
         ConfigEntry,
@@ -79,6 +84,8 @@ if TYPE_CHECKING:
         MemberDescription,
         NewTopic,
         PartitionLag,
+        PatternType,
+        PermissionType,
         ProducerDescription,
         QuorumDescription,
         QuorumReplica,
@@ -122,6 +129,10 @@ __all__ = [
     "EARLIEST",
     "LATEST",
     "MAX_TIMESTAMP",
+    "Acl",
+    "AclFilter",
+    "AclOperation",
+    "AclResourceType",
     "Admin",
     "Assignor",
     "AuthenticationError",
@@ -168,6 +179,8 @@ __all__ = [
     "PartitionInfo",
     "PartitionLag",
     "Partitioner",
+    "PatternType",
+    "PermissionType",
     "Producer",
     "ProducerDescription",
     "ProducerFenced",

@@ -5,6 +5,7 @@
 | `minikafka -b HOST topics list`, `topics -b HOST list` | `topics list -b HOST` |
 | `consume -t T`, `consume --topic T`, `topics describe --topic T` | the topic by itself |
 | `topics --create …`, `--list`, `--describe`, `--alter`, `--delete` | the action |
+| `acls --add …`, `--list`, `--remove` | the action |
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ _TOPIC_OPTIONS: Final = {
     "consume": ("-t", "--topic"),
     "topics": ("--topic",),
 }
-_ACTIONS: Final = ("--list", "--describe", "--create", "--alter", "--delete")
+_ACTIONS: Final = {
+    "topics": ("--list", "--describe", "--create", "--alter", "--delete"),
+    "acls": ("--list", "--add", "--remove"),
+}
 
 
 def connection_last(words: Sequence[str]) -> list[str]:
@@ -38,9 +42,8 @@ def in_our_words(tool: str, words: Sequence[str]) -> list[str]:
             found.append(word)
         elif equals:
             found.append(value)
-    if tool == "topics":
-        for action in _ACTIONS:
-            if action in found:
-                found.remove(action)
-                return [action.removeprefix("--"), *found]
+    for action in _ACTIONS.get(tool, ()):
+        if action in found:
+            found.remove(action)
+            return [action.removeprefix("--"), *found]
     return connection_last(found)

@@ -31,6 +31,9 @@ usage: minikafka <command> [arguments]
   transactions  list, describe; find and abort those that hang
   configs   list, describe, alter: of topics, brokers, groups, client metrics
   cluster   describe; features, quorum, log-dirs, api-versions
+  acls      list, add, remove
+  users     list, set, delete: the passwords for SCRAM
+  quotas    describe, alter: of users, client ids and addresses
   storage   format data directories, say what is in them, make ids
   dump-log  print what is in log segments, indexes and snapshots
   bench     answer questions about Kafka by experiment: list, run, report, profile
@@ -48,6 +51,9 @@ _TOOLS: Final = (
     "transactions",
     "configs",
     "cluster",
+    "acls",
+    "users",
+    "quotas",
     "storage",
     "dump-log",
     "bench",

@@ -1,5 +1,13 @@
 """The admin client, one module for each kind of resource. See docs/client/admin.md."""
 
+from minikafka_client.admin.acls import (
+    Acl,
+    AclFilter,
+    AclOperation,
+    AclResourceType,
+    PatternType,
+    PermissionType,
+)
 from minikafka_client.admin.client import Admin
 from minikafka_client.admin.groups import (
     GroupDescription,
@@ -27,6 +35,10 @@ from minikafka_client.admin.types import (
 )
 
 __all__ = [
+    "Acl",
+    "AclFilter",
+    "AclOperation",
+    "AclResourceType",
     "Admin",
     "ClusterDescription",
     "ConfigEntry",
@@ -40,6 +52,8 @@ __all__ = [
     "MemberDescription",
     "NewTopic",
     "PartitionLag",
+    "PatternType",
+    "PermissionType",
     "ProducerDescription",
     "QuorumDescription",
     "QuorumReplica",

@@ -1,4 +1,4 @@
-"""The admin client: topics, partitions, configs, records, offsets, groups, transactions, cluster.
+"""The admin client: topics, partitions, configs, records, offsets, groups, transactions, security.
 
     async with Admin("localhost:9092") as admin:
         await admin.create_topic(NewTopic("orders", partitions=12))
@@ -13,19 +13,30 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Self, Unpack
 
+from minikafka_client.admin.acls import AclAdmin
 from minikafka_client.admin.cluster import ClusterAdmin
 from minikafka_client.admin.configs import ConfigAdmin
 from minikafka_client.admin.groups import GroupAdmin
 from minikafka_client.admin.partitions import PartitionAdmin
 from minikafka_client.admin.topics import TopicAdmin
 from minikafka_client.admin.transactions import TransactionAdmin
+from minikafka_client.admin.users import UserAdmin
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import CallOptions, ClientConfig
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.options import accepts_aliases
 
 
-class Admin(TopicAdmin, PartitionAdmin, ConfigAdmin, GroupAdmin, TransactionAdmin, ClusterAdmin):
+class Admin(
+    TopicAdmin,
+    PartitionAdmin,
+    ConfigAdmin,
+    GroupAdmin,
+    TransactionAdmin,
+    ClusterAdmin,
+    AclAdmin,
+    UserAdmin,
+):
     """An admin client; use it as an async context manager. Durations are in ms."""
 
     @accepts_aliases("admin")

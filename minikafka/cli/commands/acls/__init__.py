@@ -1,0 +1,1 @@
+"""`minikafka acls`: who may do what."""

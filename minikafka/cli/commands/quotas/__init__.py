@@ -1,0 +1,1 @@
+"""`minikafka quotas`: limits for users, client ids and addresses."""

@@ -1,0 +1,42 @@
+"""The command line of `minikafka quotas`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Final
+
+from minikafka.cli.connecting.arguments import add_admin_connection
+
+ENTITY_TYPES: Final = ("user", "client-id", "ip")
+
+
+def parser() -> ArgumentParser:
+    """The options; `action` says which of the subcommands.
+
+    An entity type is stored under its name: None if it is not given, True for its default.
+    """
+    found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
+    actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
+    describing = actions.add_parser("describe", aliases=["list"], help="all, or those of an entity")
+    altering = actions.add_parser("alter", help="set and delete those of an entity")
+    for option, value, meaning in (
+        ("--set", "KEY=NUMBER", "such as producer_byte_rate=1048576"),
+        ("--delete", "KEY", "no limit of its own"),
+    ):
+        altering.add_argument(
+            option, action="append", default=[], metavar=value, help=f"{meaning}; may be repeated"
+        )
+    altering.add_argument("--validate-only", action="store_true", help="ask, but do not change")
+    for action in (describing, altering):
+        for kind in ENTITY_TYPES:
+            either = action.add_mutually_exclusive_group()
+            either.add_argument(f"--{kind}", dest=kind, metavar="NAME", help=f"this {kind}")
+            either.add_argument(
+                f"--{kind}-defaults",
+                dest=kind,
+                action="store_const",
+                const=True,
+                help=f"each {kind} that has no quota of its own",
+            )
+        add_admin_connection(action)
+    return found

@@ -1,0 +1,1 @@
+"""`minikafka users`: the passwords for SCRAM."""

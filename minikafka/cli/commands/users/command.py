@@ -1,0 +1,83 @@
+"""`minikafka users`."""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+from getpass import getpass
+from pathlib import Path
+from typing import Final
+
+from minikafka.cli.connecting.administration import Action, run_admin
+from minikafka.cli.exits import OK, UsageError
+from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka_client import Admin
+
+
+def run(options: Namespace) -> int:
+    """Run the action."""
+    if options.action == "set":
+        options.password = _password(options)
+    return run_admin(options, _ACTIONS)
+
+
+def _password(options: Namespace) -> str:
+    """It is never an argument, which other users of the machine and the shell's history see."""
+    try:
+        if options.password_file is not None:
+            line = Path(options.password_file).read_bytes().partition(b"\n")[0].decode()
+        elif sys.stdin.isatty():
+            line = getpass(f"Password for {options.user}: ")
+            if getpass("Again: ") != line:
+                raise UsageError("the passwords differ")
+        else:
+            line = sys.stdin.buffer.readline().decode()
+    except (EOFError, UnicodeDecodeError):
+        raise UsageError("the password is missing, or not UTF-8") from None
+    if not (password := line.rstrip("\r\n")):
+        raise UsageError("the password is empty: give it on stdin or with --password-file")
+    return password
+
+
+async def _list(admin: Admin, options: Namespace) -> int:
+    found = await admin.describe_scram_credentials(options.users or None)
+    rows = sorted((user, *each) for user in found for each in found[user].items())
+    titles = ("user", "mechanism", "iterations")
+    if options.json:
+        print_json([dict(zip(titles, row, strict=True)) for row in rows])
+    else:
+        print_table(titles, rows)
+    return OK
+
+
+async def _set(admin: Admin, options: Namespace) -> int:
+    # Both by default: an old password must not stay valid for the other mechanism.
+    mechanisms = sorted(set(options.mechanisms or SCRAM_BY_NAME))
+    for mechanism in mechanisms:
+        await admin.upsert_scram_credential(
+            options.user, mechanism, options.password, iterations=options.iterations
+        )
+    return _done(options, mechanisms)
+
+
+async def _delete(admin: Admin, options: Namespace) -> int:
+    user = options.user
+    mechanisms = options.mechanisms or (await admin.describe_scram_credentials([user]))[user]
+    for mechanism in set(mechanisms):
+        await admin.delete_scram_credential(user, mechanism)
+    return _done(options, sorted(set(mechanisms)))
+
+
+def _done(options: Namespace, mechanisms: list[str]) -> int:
+    if options.json:
+        print_json({"user": options.user, "mechanisms": mechanisms})
+    return OK
+
+
+_ACTIONS: Final[dict[str, Action]] = {
+    "list": _list,
+    "describe": _list,
+    "set": _set,
+    "delete": _delete,
+}

@@ -1,0 +1,196 @@
+"""Users, ACLs and quotas by the SDK's admin client and by the commands, logged in with SASL."""
+
+import asyncio
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+from harness.broker import PROJECT, RunningBroker, free_port
+from harness.documents import load_examples
+
+from minikafka_client import (
+    Acl,
+    AclFilter,
+    AclOperation,
+    AclResourceType,
+    Admin,
+    AuthenticationError,
+    BrokerError,
+    ConfigError,
+    ErrorCode,
+    PatternType,
+    PermissionType,
+    ResourceType,
+)
+
+LOGIN = "org.apache.kafka.common.security"
+DEADLINE_S = 60
+
+
+class Secured(NamedTuple):
+    """Who comes to `open` is a super user, as is the one of `properties`."""
+
+    open: str
+    sasl: str
+    properties: Path
+
+    def run(self, words: str, *, stdin: str = "", code: int = 0) -> Any:
+        """The JSON that a command prints, or its complaint."""
+        command = [sys.executable, "-m", "minikafka.cli.main", *words.split(), "--json"]
+        command += ["-b", self.sasl, "--command-config", str(self.properties)]
+        done = subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=DEADLINE_S, cwd=PROJECT
+        )
+        assert done.returncode == code, done.stderr
+        return done.stderr if code else json.loads(done.stdout)
+
+    def until(self, words: str, expected: Any) -> None:
+        """A broker shows a change a moment after the controller has made it."""
+        deadline = time.monotonic() + DEADLINE_S
+        while (found := self.run(words)) != expected:
+            assert time.monotonic() < deadline, found
+
+    async def until_login(self, user: str, password: str, mechanism: str, *, works: bool) -> None:
+        options: Any = {
+            "security_protocol": "SASL_PLAINTEXT",
+            "sasl_mechanism": mechanism,
+            "sasl_username": user,
+            "sasl_password": password,
+        }
+        async with asyncio.timeout(DEADLINE_S):
+            while True:
+                try:
+                    async with Admin(self.sasl, **options):
+                        has_worked = True
+                except AuthenticationError:
+                    has_worked = False
+                if has_worked == works:
+                    return
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
+    broker, sasl = RunningBroker(tmp_path_factory.mktemp("secured")), f"127.0.0.1:{free_port()}"
+    advertised = f"PLAINTEXT://{broker.bootstrap},SASL_PLAINTEXT://{sasl}"
+    plain, scram = f"{LOGIN}.plain.PlainLoginModule", f"{LOGIN}.scram.ScramLoginModule"
+    prefix = "listener.name.sasl_plaintext"
+    broker.configure(
+        {
+            "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
+            "advertised.listeners": advertised,
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
+            "SASL_PLAINTEXT:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+            f"{prefix}.plain.sasl.jaas.config": f'{plain} required user_root="secret";',
+            f"{prefix}.scram-sha-256.sasl.jaas.config": f"{scram} required;",
+            f"{prefix}.scram-sha-512.sasl.jaas.config": f"{scram} required;",
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": "User:ANONYMOUS;User:root",
+        }
+    )
+    properties = broker.directory / "admin.properties"
+    properties.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+        f'sasl.jaas.config={plain} required username="root" password="secret";\n'
+    )
+    with broker:
+        yield Secured(broker.bootstrap, sasl, properties)
+
+
+async def test_the_example_of_the_manual(secured: Secured) -> None:
+    examples, mechanism = load_examples("client/admin.md"), "SCRAM-SHA-512"
+    async with Admin(secured.open) as admin:
+        await examples.let_in(admin, "dora", "süß")
+        await secured.until_login("dora", "süß", mechanism, works=True)
+        assert await admin.describe_scram_credentials(["dora"]) == {"dora": {mechanism: 4096}}
+        assert await admin.describe_scram_credentials([]) == {}
+        assert await examples.shut_out(admin, "dora") == [
+            Acl(AclResourceType.TOPIC, "visits", "User:dora", AclOperation.WRITE)
+        ]
+        await secured.until_login("dora", "süß", mechanism, works=False)
+        with pytest.raises(BrokerError) as raised:
+            await admin.delete_scram_credential("dora", mechanism)
+        assert raised.value.code == ErrorCode.RESOURCE_NOT_FOUND
+
+
+async def test_filters_and_refusals(secured: Secured) -> None:
+    exact = Acl(AclResourceType.GROUP, "sdk-a", "User:x", AclOperation.READ)
+    prefixed = exact._replace(
+        resource_name="sdk-",
+        permission=PermissionType.DENY,
+        host="127.0.0.1",
+        pattern_type=PatternType.PREFIXED,
+    )
+    applying = AclFilter(AclResourceType.GROUP, "sdk-a", pattern_type=PatternType.MATCH)
+    async with Admin(secured.open) as admin, asyncio.timeout(DEADLINE_S):
+        await admin.create_acls([exact, prefixed])
+        found: list[Acl] = []
+        while len(found) < 2:
+            found = await admin.describe_acls(applying)
+        assert found == [prefixed, exact]
+        assert await admin.describe_acls(AclFilter(resource_name="sdk-a")) == [exact]
+        assert await admin.delete_acls([]) == []
+        assert await admin.delete_acls([exact]) == [exact]
+        assert await admin.delete_acls([applying, prefixed]) == [prefixed]
+        with pytest.raises(BrokerError, match="ACL for x on sdk-a"):
+            await admin.create_acls([exact._replace(principal="x")])
+        of_configs: Any = ResourceType.GROUP
+        with pytest.raises(ConfigError, match="AclResourceType"):
+            await admin.describe_acls(AclFilter(of_configs))
+        with pytest.raises(ConfigError, match="iterations"):
+            await admin.upsert_scram_credential("x", "SCRAM-SHA-256", "p", iterations=10**9)
+
+
+async def test_the_users_command(secured: Secured, tmp_path: Path) -> None:
+    both = ["SCRAM-SHA-256", "SCRAM-SHA-512"]
+    assert secured.run("users set eve", stdin="one two\n") == {"user": "eve", "mechanisms": both}
+    (file := tmp_path / "password").write_text("three\r\n")
+    secured.run(f"users set eve -m scram-sha-512 --iterations 5000 --password-file {file}")
+    await secured.until_login("eve", "three", both[1], works=True)
+    await secured.until_login("eve", "one two", both[0], works=True)
+    assert secured.run("users list eve") == [
+        {"user": "eve", "mechanism": mechanism, "iterations": iterations}
+        for mechanism, iterations in zip(both, (4096, 5000), strict=True)
+    ]
+    assert secured.run("users delete eve")["mechanisms"] == both
+    await secured.until_login("eve", "three", both[1], works=False)
+    assert "password is empty" in secured.run("users set eve", code=2)
+
+
+def test_the_acls_command(secured: Secured) -> None:
+    roles = "--allow-principal User:fay --producer --consumer --topic cli-t --group cli-g"
+    added = secured.run(f"acls --add {roles}")
+    assert [(each["resourceName"], each["operation"]) for each in added] == [
+        *(("cli-t", operation) for operation in ("READ", "WRITE", "CREATE", "DESCRIBE")),
+        ("cli-g", "READ"),
+    ]
+    denied = secured.run(
+        "acls add --deny-principal User:* --deny-host 127.0.0.2 --operation AlterConfigs "
+        "--topic cli- --resource-pattern-type prefixed"
+    )
+    assert [list(each.values()) for each in denied] == [
+        ["TOPIC", "cli-", "PREFIXED", "User:*", "127.0.0.2", "ALTER_CONFIGS", "DENY"]
+    ]
+    secured.until("acls list --topic cli-t --resource-pattern-type match", denied + added[:4])
+    assert secured.run("acls list --principal User:fay") == added
+    assert "on what?" in secured.run("acls remove", code=2)
+    assert "of whom?" in secured.run("acls remove --topic cli-t --operation Read", code=2)
+    assert "not WRITE" in secured.run("acls add --group g --operation Write", code=2)
+    assert secured.run(f"acls remove {roles}") == added
+    assert secured.run("acls remove --topic cli- --resource-pattern-type any") == denied
+
+
+def test_the_quotas_command(secured: Secured) -> None:
+    whose, entity = "--user gil --client-id-defaults", {"user": "gil", "client-id": None}
+    secured.run(f"quotas alter {whose} --set producer_byte_rate=1e6 --set request_percentage=2.5")
+    quotas = {"producer_byte_rate": 1_000_000, "request_percentage": 2.5}
+    secured.until("quotas describe --user gil", [{"entity": entity, "quotas": quotas}])
+    secured.run(f"quotas alter {whose} --delete producer_byte_rate --delete request_percentage")
+    secured.until(f"quotas describe {whose}", [])
+    assert "wants a number" in secured.run(f"quotas alter {whose} --set a=nan", code=2)
+    assert "INVALID_REQUEST" in secured.run(f"quotas alter {whose} --set nothing=1", code=1)
