@@ -40,6 +40,7 @@ from minikafka.controller.refusals import (
     refuse_reassignments,
 )
 from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import KafkaError
 from minikafka.security.authorizer.rights import ALTER_CONFIGS, Right
 
 if TYPE_CHECKING:
@@ -133,7 +134,8 @@ def require_rights(request: Message, caller: Caller) -> None:
     command = COMMANDS[ApiKey(request.api_key)]
     assert command.needs is not None or command.checks, "a command must state its rights"
     for right in command.needs or ():
-        caller.require(right)
+        if caller.denial(right):
+            raise KafkaError(right.denial, f"This takes {right.operation.name} on the cluster.")
 
 
 def timeout_ms(request: Message) -> int | None:

@@ -27,7 +27,8 @@ async def test_the_controller_judges_the_client_and_not_its_broker(stage):
     answer = await alice.ask(creating("alice-1", "other"))
     assert {each.name: each.error_code for each in answer.topics} == {"alice-1": 0, "other": 29}
     promotion = CreateAclsRequest(creations=[acl("alice", Right.ALTER_CLUSTER)])
-    assert error_codes(await alice.ask(promotion)) == {31}
+    (refused,) = (await alice.ask(promotion)).results
+    assert (refused.error_code, refused.error_message) == (31, "This takes ALTER on the cluster.")
     assert (list(stage.image("c1").topics), len(stage.image("c1").acls)) == (["alice-1"], 1)
 
 
