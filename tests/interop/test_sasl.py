@@ -14,7 +14,16 @@ import kafka
 import pytest
 from harness import java
 from harness.broker import RunningBroker, free_port
-from harness.logins import OAUTHBEARER, PLAIN, SCRAM, SHA_256, SHA_512, on_ports, password_change
+from harness.logins import (
+    OAUTHBEARER,
+    PLAIN,
+    SCRAM,
+    SHA_256,
+    SHA_512,
+    Client,
+    on_ports,
+    password_change,
+)
 from harness.peer import Peer
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
@@ -110,3 +119,22 @@ def test_kafkas_tool_makes_a_token_that_java_logs_in_with(bootstrap: str, tmp_pa
     assert token_id in tokens("--describe", "--owner-principal", "User:alice")
     tokens("--expire", "--expiry-time-period", "-1", "--hmac", hmac)
     assert token_id not in tokens("--describe")
+
+
+def test_kafka_configs_makes_and_deletes_a_user(bootstrap: str, tmp_path: Path) -> None:
+    def configs(*arguments: str) -> str:
+        options = java_options(bootstrap, "PLAIN", JAAS["PLAIN"], tmp_path)
+        user = ["--entity-type", "users", "--entity-name", "dave"]
+        return java.tool("kafka-configs", *options, *user, *arguments)
+
+    async def login_code() -> int:
+        host, _, port = bootstrap.partition(":")
+        client = await Client.connect(int(port), host)
+        with closing(client.transport):
+            return await client.log_in("dave", "dave-secret", SHA_512)
+
+    configs("--alter", "--add-config", f"{SHA_512}=[iterations=8192,password=dave-secret]")
+    assert f"{SHA_512}=iterations=8192" in configs("--describe")
+    assert asyncio.run(login_code()) == 0
+    configs("--alter", "--delete-config", SHA_512)
+    assert asyncio.run(login_code()) == 58
