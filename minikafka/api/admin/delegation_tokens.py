@@ -5,13 +5,13 @@ The controller decides all changes (`controller/delegation_tokens.py`).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from minikafka.controller.delegation_tokens import creation_response, owner_of, require_own_login
 from minikafka.dispatch.context import NodeContext, RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.delegation_tokens import token_hmac
-from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_delegation_token import (
     DescribedDelegationToken,
@@ -37,22 +37,13 @@ def refuse_creation(
     return response
 
 
-def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """Of a renewal or an expiry."""
-    response: Any = response_class(context.api_key)()
-    response.error_code, response.expiry_timestamp_ms = int(error.code), -1
-    return response  # type: ignore[no-any-return]  # the class is known by its key alone
-
-
 @handles(
     ApiKey.CREATE_DELEGATION_TOKEN,
     refusal=refuse_creation,
     needs=[],
     checks=[Right.CREATE_TOKENS_OF_USER],
 )
-@handles(
-    ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, refusal=refuse_change, needs=[]
-)
+@handles(ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, needs=[])
 async def change_token(context: NodeContext, request: Message) -> Message:
     """The active controller's answer. KafkaError 64, or as it refuses."""
     if isinstance(context, RequestContext):

@@ -15,7 +15,6 @@ from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.security.sasl.mechanism import (
     Authenticated,
     LoginRefused,
-    require_own_identity,
     unescape_name,
 )
 
@@ -63,8 +62,14 @@ class OAuthBearerServer:
             told = json.dumps(status, separators=(", ", ":"))
             self._refusal = LoginRefused(f"an invalid token: {error}", told)
             return told.encode()
-        acts_as = (initial["acts_as"] or b"").decode(errors="replace")
-        require_own_identity(unescape_name(acts_as), found.principal.name)
+        acts_as = unescape_name((initial["acts_as"] or b"").decode(errors="replace"))
+        name = found.principal.name
+        if acts_as not in ("", name):
+            raise LoginRefused(
+                f"{name!r} wants to act as another",
+                f"Authentication failed: Client requested an authorization id ({acts_as[:255]}) "
+                f"that is different from the token's principal name ({name[:255]})",
+            )
         return found
 
 

@@ -126,7 +126,7 @@ class ScramServer:
         return challenge.encode()
 
     def _verify(self, final: re.Match[str], wall_ms: int) -> Authenticated:
-        # Up to 2.6 librdkafka puts its own nonce before the whole once more.
+        # Older versions of librdkafka put their own nonce before the whole once more.
         if not final["nonce"].endswith(self._nonce):
             raise LoginRefused("the nonce of another exchange")
         # Looked up again: a password that was changed meanwhile lets nobody in any more.

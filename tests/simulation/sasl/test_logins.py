@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import struct
+from base64 import b64encode
 
 import pytest
 from harness.logins import (
@@ -25,6 +26,7 @@ from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopi
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.sim.node import PORT
 from minikafka_client import Admin, ClientError
 from minikafka_client.admin.types import ResourceType
@@ -166,6 +168,23 @@ def test_a_scram_exchange_cannot_be_replayed():
         assert (await client.call(steps[-1])).error_code == 0
         listener = await Client.connect()
         assert [(await listener.call(step)).error_code for step in steps] == [0, 0, 58]
+
+    with_broker({}, check)
+
+
+@pytest.mark.parametrize(("nonce", "code"), [("{}", 0), ("own{}", 0), ("own", 58), ("{}x", 58)])
+def test_a_right_proof_counts_only_with_the_nonce_of_its_exchange(nonce, code):
+    def exchange():
+        scram, first = SCRAM_BY_NAME[SHA_256], "n=alice,r=own"
+        challenge = (yield f"n,,{first}".encode()).decode()
+        final = "c=biws,r=" + nonce.format(challenge.partition(",")[0].removeprefix("r="))
+        key = scram.client_key(scram.salted_password(b"secret", b"salt", 4096))
+        proof = scram.masked(key, scram.stored_key(key), f"{first},{challenge},{final}".encode())
+        yield f"{final},p=".encode() + b64encode(proof)
+
+    async def check(node):
+        await set_password(await Client.connect(PORT), "alice", "secret", SHA_256)
+        assert await (await Client.connect()).exchange(SHA_256, exchange()) == code
 
     with_broker({}, check)
 

@@ -155,6 +155,9 @@ async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
         "opaque",
     ]
     assert [listener.user_of(each) for each in bad] == [None] * len(bad)
+    as_another = f"n,a=bob,\x01auth=Bearer {token()}\x01\x01".encode()
+    with pytest.raises(LoginRefused, match="act as another"):
+        listener.new_server().evaluate(as_another, NOW_S * 1000)
 
 
 async def test_a_file_of_keys_is_read_again_and_another_claim_may_name_the_user(
