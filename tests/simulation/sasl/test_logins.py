@@ -75,6 +75,18 @@ def test_a_request_behind_anything_but_a_login_is_never_served(before, codes):
     with_broker({}, check)
 
 
+def test_nor_is_one_that_arrives_in_pieces():
+    async def check(node):
+        client, frame = await Client.connect(), framed(CREATE, 7)
+        for piece in (frame[:9], frame[9:]):
+            client.transport.write(piece)
+            await asyncio.sleep(1)
+        assert await client.ends()
+        assert not node.broker.quorum.image.topics
+
+    with_broker({}, check)
+
+
 def test_requests_in_one_piece_with_a_login_are_served_and_may_be_large():
     async def check(node):
         client = await Client.connect()
