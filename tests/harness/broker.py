@@ -57,16 +57,22 @@ def free_port() -> int:
     """A port that nobody listens on, and that no other test has for a broker that is down."""
     while True:
         port = secrets.choice(LISTENING_PORTS)
-        if port in _handed_out:
-            continue
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-                fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
-            except OSError:
-                continue
-        _handed_out.add(port)
-        return port
+        if reserve_port(port):
+            return port
+
+
+def reserve_port(port: int) -> bool:
+    """Whether this port is free in that sense; then it is the caller's."""
+    if port in _handed_out:
+        return False
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+            fcntl.lockf(_reservations(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+        except OSError:
+            return False
+    _handed_out.add(port)
+    return True
 
 
 def new_id() -> str:

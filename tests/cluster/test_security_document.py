@@ -1,0 +1,63 @@
+"""The ten commands of docs/security.md, run by a shell as they stand, on other ports."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from harness.broker import PROJECT, free_port, reserve_port
+
+pytestmark = pytest.mark.own_broker
+
+AFTERWARDS = """
+minikafka consume orders -e -f 'read: %s\\n' -F alice.properties
+minikafka topics create wages -F alice.properties || echo "no topic of her own"
+minikafka topics list -F alice.properties -X sasl.password=guessed || echo "no guessing"
+"""
+
+
+def free_stem() -> str:
+    """Digits that are a free port with 1, 2 or 3 behind them."""
+    while True:
+        port = free_port()
+        if port % 10 == 1 and reserve_port(port + 1) and reserve_port(port + 2):
+            return str(port // 10)
+
+
+def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
+    (script,) = re.findall(
+        r"```bash\n(.*?)```", (PROJECT / "docs/security.md").read_text(), re.DOTALL
+    )
+    assert re.findall(r"^# (\d+)\.", script, re.MULTILINE) == [
+        str(number) for number in range(1, 11)
+    ]
+    stems = {stem: free_stem() for stem in ("909", "919", "929")}
+    script = re.sub(r"(?<=127\.0\.0\.1:)\d{3}", lambda found: stems[found[0]], script)
+    environment = {name: value for name, value in os.environ.items() if "KAFKA_" not in name}
+    environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{environment['PATH']}"
+    with (tmp_path / "said").open("w") as output:
+        shell = subprocess.Popen(
+            ["bash", "-e", "-c", script + AFTERWARDS],
+            cwd=tmp_path,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
+    try:
+        code = shell.wait(180)
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+        shell.wait()
+    said = (tmp_path / "said").read_text()
+    assert code == 0, said
+    assert {"read: hello", "no topic of her own", "no guessing"} <= set(said.splitlines()), said
+    assert "TOPIC_AUTHORIZATION_FAILED" in said
+    for log in tmp_path.glob("node-?.log"):
+        assert not re.search("ERROR|-secret", log.read_text())
