@@ -74,7 +74,7 @@ soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for lea
 mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
 	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
 
-security: foreign  ## every client over every kind of listener and mechanism; about two minutes
+security: foreign  ## every client over every kind of listener and mechanism; a few minutes
 	$(PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)
 
 setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafka and minikafka; ten minutes

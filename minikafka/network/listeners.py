@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from minikafka.metadata.image import QuotaEntity
     from minikafka.network.exchange import Exchange, Serve
+    from minikafka.security.listener import ListenerSecurity
     from minikafka.security.node import NodeSecurity
     from minikafka.settings.broker import BrokerSettings
     from minikafka.settings.listeners import Listener
@@ -49,6 +50,7 @@ class Listeners:
         self._security = security
         self._is_accepting = False
         self._ports: dict[str, int] = {}
+        self._security_of: dict[str, ListenerSecurity] = {}
         self.configured: dict[str, Listener] = {}
         self._server = Server(network_limits(settings), _too_early)
         self.connection_quotas = self._server.quotas
@@ -63,7 +65,7 @@ class Listeners:
         return [
             listener._replace(port=self._ports[name]).address
             for name, listener in self.configured.items()
-            if self._security.of_listener(listener).is_anonymous
+            if self._security_of[name].is_anonymous
             and not all(map(_is_loopback, self._server.bound_hosts(name)))
         ]
 
@@ -84,7 +86,7 @@ class Listeners:
         self._ports[name] = await self._server.listen(
             name, listener.host, listener.port, security=security, accept=self._is_accepting
         )
-        self.configured[name] = listener
+        self.configured[name], self._security_of[name] = listener, security
         if self._is_accepting:  # the process names those of its start together
             warn_of_unauthenticated([a for a in self.unauthenticated() if a.startswith(f"{name}:")])
 
@@ -95,7 +97,7 @@ class Listeners:
     def remove(self, name: str) -> None:
         """Give up a listener; its connections close when what they have asked is answered."""
         self._server.remove_listener(name)
-        del self.configured[name], self._ports[name]
+        del self.configured[name], self._ports[name], self._security_of[name]
 
     async def accept(self, serve: Serve) -> None:
         """Let connections in, whose requests go to `serve`."""

@@ -160,8 +160,11 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def write(self, data: Buffer) -> None:
         """Encrypt and send; the socket's transport buffers what the peer does not take."""
-        if self._state is _OPEN and not self._transport.is_closing():
-            self._transport.writelines(self._session.encrypt(data))
+        if self._state is _OPEN:
+            # Not by `writelines`, which never pauses us in some Pythons (CVE-2024-12254).
+            for records in self._session.encrypt(data):
+                if not self._transport.is_closing():
+                    self._transport.write(records)
 
     def writelines(self, parts: Iterable[Buffer]) -> None:
         """As one piece: each would be a record of its own."""

@@ -80,7 +80,7 @@ class NodeSecurity:
             if protocol.endswith("SSL") and (name, protocol) not in self._tls:
                 _new_ssl_factory(settings, name, protocol)
         for key in self._tls.keys() & _in_use(settings):
-            self._tls[key].renewed(settings, altered_keys)
+            self._tls[key].validate(settings, altered_keys)
         if any(each.security_protocol.startswith("SASL") for each in settings.listeners):
             self._node_sasl().validate(settings)
 

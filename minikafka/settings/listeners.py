@@ -157,7 +157,6 @@ class ListenerSettings(Declared):
         "PLAINTEXT",
         kind=STRING,
         one_of=SECURITY_PROTOCOLS,
-        acted_upon=False,
         doc="The security protocol between brokers, where inter.broker.listener.name is unset.",
     )
     controller_listener_names = filled(

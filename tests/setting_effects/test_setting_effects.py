@@ -44,7 +44,7 @@ OF_LOGINS = {
 """They need listeners with SASL, which the tests in `simulation/sasl` and `unit/security` have."""
 OF_RIGHTS = set(AuthorizerSettings.declarations)
 """They need several principals, which `simulation/rights` has."""
-OF_TLS = SslSettings.declarations.keys()
+OF_TLS = {*SslSettings.declarations, "security.inter.broker.protocol"}
 """The simulation has no TLS; `unit/security/tls` shows what each of them does."""
 
 

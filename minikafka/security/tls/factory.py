@@ -39,8 +39,20 @@ class SslFactory:
                 self.contexts.require_handshake_with(self.contexts)
         self._remark()
 
-    def renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
-        """The contexts that `settings` would give; nothing is changed. Raises SecurityConfigError.
+    def validate(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
+        """Raises SecurityConfigError for a change that is to be refused; nothing is changed.
+
+        Other brokers are renewed before or after this one, so old and new must accept each other.
+        `reconfigure` does not ask that: after a restart it takes several changes in one step.
+        """
+        present, renewed = self.contexts, self._renewed(settings, altered_keys)
+        if self._is_between_brokers and renewed is not present:
+            with self._naming_the_listener():
+                present.require_handshake_with(renewed)
+                renewed.require_handshake_with(present)
+
+    def _renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
+        """The contexts that `settings` give. Raises SecurityConfigError.
 
         Files are read again if a setting differs, or if one of this listener's is among the
         `altered_keys`: to set a path once more is how a file that was overwritten is announced.
@@ -56,15 +68,14 @@ class SslFactory:
                 return present
             renewed = SslContexts(config, stores)
             _require_compatible(present, renewed)
-            if self._is_between_brokers:  # the others are renewed before or after this one
-                present.require_handshake_with(renewed)
-                renewed.require_handshake_with(present)
+            if self._is_between_brokers:
+                renewed.require_handshake_with(renewed)
         return renewed
 
     def reconfigure(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
-        """Take what `renewed` gives. What it refuses is logged, and does no harm."""
+        """Follow the settings in effect. What is no good is logged, and does no harm."""
         try:
-            renewed = self.renewed(settings, altered_keys)
+            renewed = self._renewed(settings, altered_keys)
         except SecurityConfigError as error:
             logger.error("%s; it goes on with the stores and settings that it had", error)
             return

@@ -21,6 +21,7 @@ THROUGH_OTHERS = {
     "process.roles",  # is_broker, is_controller
     "controller.listener.names",  # broker_listeners, controller_listeners
     "listener.security.protocol.map",  # Listener.security_protocol
+    "security.inter.broker.protocol",  # inter.broker.listener.name
     "log.dir",  # log.dirs
     "metadata.log.segment.bytes",  # TopicSettings.for_metadata_log
     "metadata.log.segment.ms",

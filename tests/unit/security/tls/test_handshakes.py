@@ -5,6 +5,7 @@ import contextlib
 import logging
 import ssl
 from pathlib import Path
+from random import Random
 
 import pytest
 from harness.certificates import Identity, client_context
@@ -128,6 +129,21 @@ async def test_plaintext_to_tls_and_the_reverse_are_named(caplog) -> None:
     first, second = caplog.messages
     assert "the client speaks plaintext, and this listener TLS" in first
     assert "the client speaks TLS, and this listener plaintext" in second
+
+
+async def test_a_damaged_hello_costs_one_line(caplog) -> None:
+    random, context = Random(8446), client_context(ROOT)
+    async with listening(MUTUAL) as listener:
+        for _ in range(60):
+            async with rig.client(listener.port) as raw:
+                hello = bytearray(TlsClient(raw, context).hello())
+                start = random.randrange(len(hello) // random.choice((1, 10)))
+                hello[start : start + random.randrange(4)] = random.randbytes(random.randrange(4))
+                await raw.send(hello)
+                raw.sock.shutdown(1)
+                await raw.read_to_the_end()
+        await until(lambda: not listener.server.connections)
+    assert ["failed the TLS handshake" in line for line in caplog.messages] == [True] * 60
 
 
 AES_128 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
@@ -260,3 +276,13 @@ async def test_a_listener_open_to_other_machines_is_named(host, client_auth, is_
     named, (_, _, port) = listeners.unauthenticated(), listeners.addresses[0]
     listeners.close()
     assert named == [f"CLIENT://{host}:{port}"] * is_named
+
+
+async def test_so_is_one_that_opens_while_the_broker_runs(caplog) -> None:
+    settings = settings_of(MUTUAL)
+    listeners = Listeners(settings, NodeSecurity(settings))
+    await listeners.accept(tell_principal)
+    await listeners.open(settings.listeners[1]._replace(host="0.0.0.0"))
+    listeners.close()
+    (line,) = caplog.messages
+    assert "without authentication: whoever reaches PLAINTEXT://0.0.0.0:" in line

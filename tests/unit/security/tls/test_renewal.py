@@ -101,6 +101,10 @@ def test_brokers_change_their_authority_in_steps_that_keep_them_together() -> No
     for step in (both, both | key, new):
         security.validate(settings_of(old | step))
         security.reconfigure(settings_of(old | step))
+    restarted = NodeSecurity(settings_of(old))  # the metadata has all steps as one
+    restarted.reconfigure(settings_of(old | new))
+    trusted = restarted.of_listener(settings_of(old).listeners[0]).tls.contexts.stores.trusted
+    assert [each.der for each in trusted] == [OTHER_ROOT.der]
 
 
 ADDED = {

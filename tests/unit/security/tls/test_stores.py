@@ -140,6 +140,14 @@ def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
         (STORE, "no ssl.keystore.location"),
         (MUTUAL | {"ssl.truststore.certificates": LEAF.key_pem()}, "no certificate"),
         ({"inter.broker.listener.name": "CLIENT"}, "no key store"),
+        (
+            {
+                "listeners": "SSL://127.0.0.1:0",
+                "listener.security.protocol.map": "SSL:SSL",
+                "security.inter.broker.protocol": "SSL",
+            },
+            "SSL: it is the one between brokers",
+        ),
         (LEAF.inline() | {"inter.broker.listener.name": "CLIENT"}, "could not connect to each"),
     ],
 )
