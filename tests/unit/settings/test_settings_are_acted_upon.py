@@ -47,6 +47,7 @@ RECONFIGURED = {
 STARTED_WITH = {
     ("api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
     ("quorum/batches.py", "producer_id_expiration_ms"),  # the metadata log has no producers
+    ("testing/node/security.py", "listeners"),  # those that the test kit has configured
 }
 
 
