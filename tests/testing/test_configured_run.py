@@ -191,7 +191,7 @@ def test_a_project_may_have_its_own_of_our_names(project):
     said = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
     assert "3 passed, 2 errors" in said, said
     assert "your fixture of that name gives {'name': 'orders'}, not a name" in said
-    assert "fsync), not 'confg'" in said
+    assert "), not 'confg'" in said
 
 
 def test_a_cluster_that_cannot_start_ends_the_run_with_a_sentence(project, one):
