@@ -10,7 +10,7 @@ from random import Random
 import pytest
 from harness.certificates import Identity, client_context
 from unit.network import rig
-from unit.network.rig import OTHER, framed, on_both_loops, run, until
+from unit.network.rig import OTHER, framed, on_both_loops, run, turns, until
 from unit.security.tls.listeners import (
     BROKER,
     MUTUAL,
@@ -23,7 +23,7 @@ from unit.security.tls.listeners import (
 )
 
 from minikafka.channel.errors import ConnectFailed
-from minikafka.network import handshakes
+from minikafka.network import handshakes, tls_transport
 from minikafka.network.listeners import Listeners
 from minikafka.security.channel_builder import ChannelBuilder
 from minikafka.security.errors import SecurityConfigError
@@ -86,14 +86,21 @@ REFUSED = {
 @on_both_loops
 @pytest.mark.parametrize("version", [TLS_12, TLS_13])
 @pytest.mark.parametrize("reason", REFUSED)
-def test_a_refusal_is_an_alert_and_one_line(tmp_path, caplog, loop_name, version, reason) -> None:
+def test_a_refusal_is_an_alert_and_one_line(
+    tmp_path, caplog, monkeypatch, loop_name, version, reason
+) -> None:
+    monkeypatch.setattr(tls_transport, "_LINGER_S", 60)
+
     async def main() -> None:
         async with listening(MUTUAL) as listener, rig.client(listener.port) as raw:
             client = TlsClient(raw, context_of(tmp_path, REFUSED[reason], version))
 
             async def converse() -> None:
                 await client.shake_hands()
-                await client.ask(OTHER + bytes(1 << 20))  # TLS 1.3 sends before it hears
+                for _ in range(3):  # with TLS 1.3 it is through, and sends before it hears
+                    await client.send(framed(OTHER))
+                    await turns(5)
+                await client.answer()
 
             with pytest.raises(ssl.SSLError, match="ALERT"):
                 await converse()
