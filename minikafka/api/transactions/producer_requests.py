@@ -136,7 +136,7 @@ def _refused_partitions(
 ) -> dict[tuple[str, int], ErrorCode]:
     """The denied and the unknown. A broker has checked its producers' rights itself."""
     image = context.services.image
-    is_judged = context.version < _BATCHED_SINCE and context.services.authorizer is not None
+    is_judged = context.version < _BATCHED_SINCE
     refused = {}
     for topic in transaction.topics:
         is_denied = is_judged and (

@@ -116,6 +116,11 @@ async def test_a_transaction_ends_in_all_its_partitions(ready: Any) -> None:
         assert log.producers.entries[producer[0]].epoch == producer[1]
 
 
+async def test_a_client_cannot_add_an_internal_topic(ready: Any) -> None:
+    producer = await new_producer(ready)
+    assert await add(ready, producer, ("t", 0), (OFFSETS, 0)) == {("t", 0): 55, (OFFSETS, 0): 29}
+
+
 async def test_one_unknown_partition_keeps_the_others_out(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await add(ready, producer, ("t", 0), ("t", 9)) == {
