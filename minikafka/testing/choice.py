@@ -95,6 +95,8 @@ class SessionCheck:
 
     def require_one_cluster(self, item: pytest.Item) -> None:
         """A marker on a module or class seems to hold for its fixtures too, but cannot."""
+        if self._pool.leased in (None, self._pool.shared):
+            return
         run = self._pool.run.cluster
         for node in item.listchain()[:-1]:
             names = self._users.get(node, set()).intersection(getattr(item, "fixturenames", ()))

@@ -72,7 +72,8 @@ def service(kafka_session):
 
 @pytest.mark.kafka(config={"num.partitions": 3})
 class TestMarked:
-    def test_is_told(self, service): pass
+    def test_is_told(self, service, kafka): pass
+    def test_has_one_cluster(self, service): pass
     def test_has_no_service(self, kafka, kafka_topic):
         assert len(kafka.topics()[kafka_topic]) == 3
 
@@ -179,7 +180,7 @@ def test_each_worker_has_its_own_and_the_fixed_port_is_shared(project):
 def test_a_marker_cannot_reach_the_wider_fixtures(project):
     flag = "--minikafka-config=num.partitions=2"
     said = project.run(*project.pytest(flag, project.write("test_it.py", WIDER)), code=1)
-    assert "1 failed, 3 passed, 1 error" in said, said
+    assert "1 failed, 4 passed, 1 error" in said, said
     assert "service uses kafka_session, which is one for the whole run" in said
     assert "the kafka marker of TestMarked" in said
     assert said.count("Two Kafka clusters") == 1
