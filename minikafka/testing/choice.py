@@ -112,6 +112,7 @@ class SessionCheck:
         """Two clusters may be intended, so only a failure mentions them."""
         report = (yield).get_result()
         is_apart = self._pool.leased not in (None, self._pool.shared)
-        if report.failed and is_apart and "kafka_session" in getattr(item, "fixturenames", ()):
+        has_failed = report.failed and report.when == "call"
+        if has_failed and is_apart and "kafka_session" in getattr(item, "fixturenames", ()):
             text = "kafka_session is not the cluster that a kafka marker or kafka_cluster gave it"
             report.sections.append(("Two Kafka clusters", f"This test's {text}. {_ADVICE}"))
