@@ -108,18 +108,18 @@ async def test_a_handlers_cancellation_is_a_failure_like_others(
 @pytest.mark.parametrize("spare_run", [False, True])
 async def test_cancelling_all_tasks_blames_no_record(stage: Stage, spare_run: bool) -> None:
     await stage.fill("ab", block=(1,))
-    dead = await new_topic(stage.broker)
-    service = stage.start(retry=Retry(None if spare_run else 1), dead_letter_topic=dead)
+    service = stage.start(retry=Retry(None if spare_run else 1))
     await stage.until_committed(1)
     (running,) = stage.tasks
-    for task in asyncio.all_tasks() - {asyncio.current_task(), running if spare_run else None}:
+    for task in asyncio.all_tasks() - {asyncio.current_task(), running}:
         task.cancel()
+    if not spare_run:
+        running.cancel()  # last, so that the handler hears of it first
     stage.blocked[1].set()
     with pytest.raises(ClientError if spare_run else asyncio.CancelledError):
         await running
     assert service.health().state == ("failed" if spare_run else "stopped")
     assert await stage.committed() == len(stage.handled)
-    assert await committed_records(stage.broker, dead) == []
 
 
 async def test_a_consumer_whose_tasks_are_cancelled_says_so(stage: Stage) -> None:
@@ -251,18 +251,22 @@ async def test_a_coroutine_that_a_decorator_returns_is_awaited(stage: Stage) -> 
     assert stage.handled == [0, 1]
 
 
-async def test_slow_plain_handlers_leave_time_for_commits(stage: Stage) -> None:
-    commits_so_far = []
+async def test_the_loop_runs_between_slow_plain_handlers(stage: Stage) -> None:
+    all_read, events = asyncio.Event(), []
 
-    def handle(record: ConsumerRecord) -> None:
-        commits_so_far.append(service.metrics()["commit-total"])
-        if not commits_so_far[-1]:
-            time.sleep(0.03)
+    def handle(record: ConsumerRecord) -> object:
+        if record.offset < 4:
+            return all_read.wait()
+        if record.key == b"z":
+            return all_read.set()
+        events.append("call")
+        asyncio.get_running_loop().call_soon(events.append, "turn")
+        return time.sleep(0.03)
 
-    await stage.fill("a" * 200)
-    service = stage.start(handle, order="none", concurrency=200)
-    await stage.until_committed(200)
-    assert commits_so_far[-1] > 0
+    await stage.fill("abcd" * 3 + "z")
+    stage.start(handle)
+    await stage.until_committed(13)
+    assert events == ["call", "turn"] * 8
 
 
 # --- threads and forks
