@@ -1,6 +1,7 @@
 """Scopes: failures are told at once, nothing is left running."""
 
 import asyncio
+import sys
 from contextvars import Context, ContextVar, copy_context
 
 import pytest
@@ -104,10 +105,10 @@ async def test_what_a_task_was_to_await_is_closed_if_it_never_begins() -> None:
 
 @pytest.mark.parametrize("factory", ["eager", "lazy"])
 async def test_under_a_task_factory_a_task_begins_after_spawn(factory: str) -> None:
+    # Not asyncio's own eager factory: under uvloop that of 3.13.0 creates no task at all.
+    options = {"eager_start": True} if factory == "eager" and sys.version_info >= (3, 12) else {}
     asyncio.get_running_loop().set_task_factory(
-        getattr(asyncio, "eager_task_factory", None)
-        if factory == "eager"
-        else lambda loop, coroutine, **_: asyncio.Task(coroutine, loop=loop)
+        lambda loop, coroutine, **_: asyncio.Task(coroutine, loop=loop, **options)
     )
     scope, begun = Scope("host", Reports(), Context()), []
 
