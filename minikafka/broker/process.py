@@ -21,6 +21,7 @@ from minikafka.broker.broker import Broker
 from minikafka.broker.server import StartError
 from minikafka.extras import install_hint
 from minikafka.network.listeners import warn_of_unauthenticated
+from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
@@ -163,6 +164,13 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
     warn_of_unauthenticated(broker.unauthenticated)
     _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
     # In Kafka's words, for which test harnesses and container tools wait before they go on.
+    if settings.is_controller and broker.quorum is not None:
+        for user, mechanism in broker.quorum.image.scram_credentials:
+            _LOG.info(
+                "Replayed UserScramCredentialRecord creating new entry for %s with mechanism %s.",
+                repr(user)[1:-1],  # on one line, whatever the name holds
+                SCRAM_BY_NUMBER[mechanism].name.replace("-", "_"),
+            )
     if settings.is_broker:
         _LOG.info("The broker has been unfenced. Transitioning from RECOVERY to RUNNING.")
     _LOG.info("[KafkaRaftServer nodeId=%d] Kafka Server started", settings.node_id)

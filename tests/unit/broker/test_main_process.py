@@ -34,10 +34,12 @@ def run(*words: str, python: tuple[str, ...] = (), **more: str) -> subprocess.Co
 
 
 @contextmanager
-def broker(*words: str) -> Iterator[tuple[subprocess.Popen[str], int]]:
+def broker(
+    *words: str, mode: tuple[str, ...] = ("--dev", "--port", "0")
+) -> Iterator[tuple[subprocess.Popen[str], int]]:
     """A broker on a free port: the process and the port, once it said where it listens."""
     with subprocess.Popen(
-        [sys.executable, "-m", "minikafka.broker", "--dev", "--port", "0", "--banner", *words],
+        [sys.executable, "-m", "minikafka.broker", *mode, "--banner", *words],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -180,6 +182,25 @@ def test_kafkas_file_and_an_override(tmp_path: Path) -> None:
         process.send_signal(signal.SIGTERM)
         assert ended(process)[0] == 0
     assert "node.id=7" in (tmp_path / "data" / "meta.properties").read_text()
+
+
+def test_the_start_names_the_scram_users_as_kafka_does(tmp_path: Path) -> None:
+    """The fixtures of kafka-python wait for this line before they log in."""
+    file = tmp_path / "server.properties"
+    file.write_text(
+        "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@localhost:9093\n"
+        "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n"
+        f"controller.listener.names=CONTROLLER\nlog.dirs={tmp_path}/data\n"
+    )
+    storage = [sys.executable, "-m", "minikafka", "storage", "format", f"--config={file}"]
+    users = [f"--add-scram=SCRAM-SHA-512=[name={name},password=a]" for name in ("alice", "b\nb")]
+    command = [*storage, "--cluster-id=MkU3OEVBNTcwNTJENDM2Qk", *users]
+    subprocess.run(command, cwd=PROJECT, env=environment(), timeout=PATIENCE_S, check=True)
+    with broker(str(file), mode=()) as (process, _):
+        process.send_signal(signal.SIGTERM)
+        _, errors = ended(process)
+    said = re.findall(r"Replayed UserScramCredentialRecord creating new entry for (.*)\. ", errors)
+    assert said == ["alice with mechanism SCRAM_SHA_512", r"b\nb with mechanism SCRAM_SHA_512"]
 
 
 def test_a_second_signal_ends_the_process_at_once() -> None:
