@@ -11,6 +11,7 @@ from typing import Any
 from minikafka.records.varint import read_varlong, varint
 from minikafka_client.errors import ConfigError
 from minikafka_client.extras import requires_extra
+from minikafka_client.schema_registry.avro_limits import with_checked_unions
 from minikafka_client.schema_registry.avro_reading import Resolution
 from minikafka_client.schema_registry.avro_types import AvroType, full_name, parse
 from minikafka_client.schema_registry.avro_writing import Checks, declaration
@@ -90,12 +91,13 @@ class AvroDeserializer(RegistryDeserializer[T]):
     def _compile(self, writer: ResolvedSchema) -> Decode:
         root = parse(writer)
         resolution = Resolution(return_record_name=self._return_record_name)
-        parsed = _as_record(resolution.of(root, self._reader or root))
+        parsed = with_checked_unions(_as_record(resolution.of(root, self._reader or root)))
 
         def decode(payload: bytes) -> Any:
             if root.kind == "bytes":
                 payload = varint(len(payload)) + payload
             buffer = BytesIO(payload)
+            resolution.limits.reset()
             record: Any = schemaless_reader(buffer, parsed, None)
             if self._validate and (left := len(payload) - buffer.tell()):
                 raise ValueError(f"{left} bytes follow the value: not written with this schema")

@@ -8,9 +8,12 @@ possible, where Java takes the same type first: a long becomes a double, and `v2
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import count
+from operator import itemgetter
 from typing import Any, Final
 
 from minikafka_client.extras import requires_extra
+from minikafka_client.schema_registry.avro_limits import Limits, takes_no_bytes
 from minikafka_client.schema_registry.avro_logical import Convert, from_underlying
 from minikafka_client.schema_registry.avro_types import (
     NAMED,
@@ -52,6 +55,9 @@ class Resolution:
     def __init__(self, *, return_record_name: bool) -> None:
         self._return_record_name = return_record_name
         self._names: dict[tuple[AvroType, AvroType, bool], str] = {}
+        self._unfinished: set[str] = set()
+        self._wrappers = count()
+        self.limits = Limits()
 
     def of(self, writer: AvroType, reader: AvroType) -> Any:
         """What does not match raises ValueError when it is read: a branch may never be."""
@@ -65,11 +71,25 @@ class Resolution:
         node: dict[str, Any] = {"type": writer.kind}
         if writer.kind in ("record", "fixed"):
             if name := self._names.get((writer, matched, is_tagged)):
-                return name
+                return self._recursion(name) if name in self._unfinished else name
             node["name"] = self._names[writer, matched, is_tagged] = f"T{len(self._names)}"
+            self._unfinished.add(node["name"])
         resolve = self._complete(node, writer, matched)
+        self._unfinished.discard(node.get("name", ""))
         tag = (lambda value: (matched.name, value)) if is_tagged else None
         return _converted(node, resolve, _logical(writer, matched), tag)
+
+    def _recursion(self, name: str) -> Any:
+        """The encoding of a record within itself, with a count of the depth around it."""
+        return self._wrapped(name, self.limits.descend, self.limits.ascend)
+
+    def _wrapped(self, node: Any, before: Convert, after: Convert) -> Any:
+        fields = [
+            {"name": "before", "type": _converted({"type": "null"}, before)},
+            {"name": "value", "type": node},
+        ]
+        wrapper = {"type": "record", "name": f"W{next(self._wrappers)}", "fields": fields}
+        return _converted(wrapper, after)
 
     def _is_tagged(self, reader: AvroType, branch: AvroType) -> bool:
         return self._return_record_name and reader.kind == "union" and branch.kind == "record"
@@ -85,12 +105,18 @@ class Resolution:
             case "fixed":
                 node["size"] = writer.attributes["size"]
             case "array":
-                node["items"] = self.of(writer.members[0], reader.members[0])
+                node["items"] = self._items(writer.members[0], reader.members[0])
             case "map":
                 node["values"] = self.of(writer.members[0], reader.members[0])
             case _:
                 return _PROMOTIONS.get((writer.kind, reader.kind))
         return None
+
+    def _items(self, writer: AvroType, reader: AvroType) -> Any:
+        node = self.of(writer, reader)
+        if not takes_no_bytes(writer):
+            return node
+        return self._wrapped(node, self.limits.count_empty_item, itemgetter("value"))
 
     def _record(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
         written = [each.name for each in writer.fields]

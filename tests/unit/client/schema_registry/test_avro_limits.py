@@ -1,0 +1,61 @@
+"""A payload's indexes, counts and depth are not believed."""
+
+import json
+from typing import Any
+
+import pytest
+from harness.registry_stand_in import StandIn, framed, read
+
+from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.schema_registry.avro import AvroDeserializer
+
+
+def record(name: str, **fields: Any) -> dict[str, Any]:
+    declared = [{"name": field, "type": kind} for field, kind in fields.items()]
+    return {"type": "record", "name": name, "fields": declared}
+
+
+def array(items: Any) -> dict[str, Any]:
+    return {"type": "array", "items": items}
+
+
+OPTIONAL = ["null", "long"]
+CHAIN = record("Link", next=["null", "Link"])
+NOTHING = record("Nothing", a="null", b={"type": "fixed", "name": "Zero", "size": 0})
+TWO_TO_THE_41 = b"\x80" * 6 + b"\1"
+
+REFUSED: dict[str, tuple[Any, bytes, str]] = {
+    "branch -1": (OPTIONAL, b"\1\2", "no branch -1"),
+    "branch -2": (OPTIONAL, b"\3", "no branch -2"),
+    "branch 2": (OPTIONAL, b"\4", "no branch 2"),
+    "a branch in a map": ({"type": "map", "values": array(OPTIONAL)}, b"\2\0\2\3\0\0", "branch"),
+    "a branch in a named type": (record("R", a=record("A", x=OPTIONAL), b="A"), b"\0\3", "branch"),
+    "a branch in a recursion": (CHAIN, b"\2\3", "no branch -2"),
+    "symbol -1": ({"type": "enum", "name": "E", "symbols": ["A"]}, b"\1", "no symbol -1"),
+    "empty items": (record("R", a=NOTHING, b=array("Nothing")), TWO_TO_THE_41, "take no bytes"),
+    "a long chain": (CHAIN, b"\2" * 500_000 + b"\0", "nested"),
+    "a deep tree": (record("Tree", children=array("Tree")), b"\2" * 500_000, "nested"),
+    "a type without end": (record("Loop", again="Loop"), b"", "nested"),
+}
+
+
+@pytest.mark.parametrize("case", REFUSED)
+async def test_refused(server: StandIn, registry: SchemaRegistry, case: str) -> None:
+    schema, payload, reason = REFUSED[case]
+    data = framed(server.add("t-value", json.dumps(schema)), payload)
+    with pytest.raises(ValueError, match=reason):
+        await read(AvroDeserializer(registry), data)
+
+
+async def test_each_payload_and_each_sibling_has_the_whole_depth(
+    server: StandIn, registry: SchemaRegistry
+) -> None:
+    schema_id = server.add("t-value", json.dumps(record("R", a=CHAIN, b="Link", c=array("null"))))
+    deserializer, deepest = AvroDeserializer(registry), b"\2" * 1000 + b"\0"
+    with pytest.raises(ValueError, match="nested"):
+        await read(deserializer, framed(schema_id, b"\2" + deepest))
+    value = await read(deserializer, framed(schema_id, deepest * 2 + b"\4\0"))
+    link, depth = value["b"], 0
+    while link := link["next"]:
+        depth += 1
+    assert (depth, value["c"]) == (1000, [None, None])
