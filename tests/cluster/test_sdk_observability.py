@@ -187,6 +187,12 @@ def test_a_valid_traceparent_is_continued(header: bytes, flags: str) -> None:
         assert span.get_span_context().trace_id == int("a" * 32, 16)
 
 
+def test_a_trace_context_has_four_fields_whatever_its_flags() -> None:
+    context = TraceContext.from_headers([("traceparent", TRACEPARENT[:-2] + b"03")])
+    assert context == ("a" * 32, "b" * 16, True, "")
+    assert context._replace(sampled=False).to_headers()["traceparent"].endswith("-02")
+
+
 async def test_a_new_trace_takes_nothing_of_a_forwarded_one(shared_broker: RunningBroker) -> None:
     tracer, topic = W3CTracer(), await new_topic(shared_broker)
     async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:

@@ -109,8 +109,11 @@ class TraceContext(NamedTuple):
     span_id: str
     sampled: bool = True
     state: str = ""
-    random_trace_id: bool = False
-    """The flag of Trace Context Level 2, which has to be passed on."""
+
+    @property
+    def random_trace_id(self) -> bool:
+        """The flag of Trace Context Level 2, which has to be passed on."""
+        return isinstance(self, _RandomTraceContext)
 
     @classmethod
     def from_headers(cls, headers: Iterable[Header]) -> TraceContext | None:
@@ -123,7 +126,8 @@ class TraceContext(NamedTuple):
         if extension and version == "00":
             return None
         flags, state = int(digits, 16), _valid_state(by_name.get("tracestate", ""))
-        return cls(trace_id, span_id, bool(flags & _SAMPLED), state, bool(flags & _RANDOM_TRACE_ID))
+        kind = _RandomTraceContext if flags & _RANDOM_TRACE_ID and cls is TraceContext else cls
+        return kind(trace_id, span_id, bool(flags & _SAMPLED), state)
 
     def to_headers(self) -> dict[str, str]:
         """`traceparent`, and `tracestate` if there is one."""
@@ -132,6 +136,12 @@ class TraceContext(NamedTuple):
         if self.state:
             headers["tracestate"] = self.state
         return headers
+
+
+class _RandomTraceContext(TraceContext):
+    """The flag is no field, since applications unpack and compare the four."""
+
+    __slots__ = ()
 
 
 _CURRENT: Final[ContextVar[TraceContext | None]] = ContextVar("trace_context", default=None)
