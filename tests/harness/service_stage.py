@@ -31,11 +31,12 @@ class Stage:
                 producer.post(self.topic, b"%d" % n, key=key.encode(), headers={"own": b"1"})
 
     async def handle(self, record: ConsumerRecord[bytes, int]) -> None:
+        assert record.value is not None
         if record.value in self.blocked:
             await self.blocked[record.value].wait()
         self.handled.append(record.value)
 
-    def start(self, handler: Any = None, bootstrap: str = "", **options: Any) -> Service:
+    def start(self, handler: Any = None, bootstrap: str = "", **options: Any) -> Service[Any, Any]:
         options = {**QUICK, "group": self.topic, "value_deserializer": int, **options}
         service = Service(
             handler or self.handle, bootstrap or self.broker.bootstrap, self.topic, **options
