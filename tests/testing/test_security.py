@@ -11,6 +11,17 @@ from aiokafka import AIOKafkaProducer
 from testing.foreign_clients import PATIENCE_S, until
 from testing.projects import ROOT, Project
 
+from minikafka.channel.connector import open_channel
+from minikafka.channel.sasl_login import log_in
+from minikafka.channel.sasl_mechanisms import plain
+from minikafka.protocol.messages.create_delegation_token import (
+    CreateDelegationTokenRequest,
+    CreateDelegationTokenResponse,
+)
+from minikafka.protocol.messages.describe_delegation_token import (
+    DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse,
+)
 from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, AuthenticationError, AuthorizationError, Producer
 
@@ -85,6 +96,28 @@ def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
         send(cluster, password="second")
         cluster.reset()
         send(cluster)
+
+
+async def test_a_snapshot_has_the_delegation_tokens(launcher):
+    async def ask(request, response):
+        host, port = cluster.bootstrap.split(":")
+        with closing(await open_channel(host, int(port), client_id="t", timeout_s=30)) as channel:
+            await log_in(channel, "PLAIN", plain("admin", "admin-secret"), 30)
+            return await channel.call(request, response, 30)
+
+    async def token_ids():
+        request = DescribeDelegationTokenRequest(owners=None)
+        answer = await ask(request, DescribeDelegationTokenResponse)
+        return [each.token_id for each in answer.tokens]
+
+    config, security = {"delegation.token.secret.key": "k"}, {"kind": "plain", "tls": False}
+    async with Cluster(launcher=launcher, config=config, security=security) as cluster:
+        token = await ask(CreateDelegationTokenRequest(), CreateDelegationTokenResponse)
+        snapshot = await cluster.aio.snapshot()
+        await cluster.aio.reset()
+        assert await token_ids() == []
+        await cluster.aio.restore(snapshot)
+        assert await token_ids() == [token.token_id]
 
 
 def test_rights_and_the_other_faults_on_three_nodes(launcher):

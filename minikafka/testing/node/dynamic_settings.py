@@ -14,9 +14,13 @@ from minikafka.protocol.records.metadata.access_control_entry_record import (
 )
 from minikafka.protocol.records.metadata.client_quota_record import ClientQuotaRecord, EntityData
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.remove_access_control_entry_record import (
     RemoveAccessControlEntryRecord,
+)
+from minikafka.protocol.records.metadata.remove_delegation_token_record import (
+    RemoveDelegationTokenRecord,
 )
 from minikafka.protocol.records.metadata.remove_user_scram_credential_record import (
     RemoveUserScramCredentialRecord,
@@ -35,6 +39,7 @@ def saved_settings(image: MetadataImage) -> Settings:
         "configs": _flat(image.configs),
         "quotas": _flat(image.client_quotas),
         "credentials": {key: encode(each, 0) for key, each in image.scram_credentials.items()},
+        "tokens": {key: encode(each, 0) for key, each in image.delegation_tokens.items()},
         "acls": {key.bytes: encode(each, 0) for key, each in image.acls.items()},
         "features": {name: n for name, n in image.features.items() if name != KRAFT_VERSION},
     }
@@ -60,18 +65,27 @@ def restoring_records(
     for (entity, key), value in _changes(present["quotas"], saved["quotas"]):
         parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity]
         yield ClientQuotaRecord(entity=parts, key=key, value=value or 0.0, remove=value is None)
+    yield from _security_records(present, saved)
+    for name, level in _changes(present["features"], saved["features"]):
+        yield FeatureLevelRecord(name=name, feature_level=level or 0)
+
+
+def _security_records(present: Settings, saved: Settings) -> Iterator[Message]:
     for (name, mechanism), value in _changes(present["credentials"], saved["credentials"]):
         if value is None:
             yield RemoveUserScramCredentialRecord(name=name, mechanism=mechanism)
         else:
             yield decode(UserScramCredentialRecord, 0, value)[0]
+    for key, value in _changes(present["tokens"], saved["tokens"]):
+        if value is None:
+            yield RemoveDelegationTokenRecord(token_id=key)
+        else:
+            yield decode(DelegationTokenRecord, 0, value)[0]
     for key, value in _changes(present["acls"], saved["acls"]):
         if value is None:
             yield RemoveAccessControlEntryRecord(id=UUID(bytes=key))
         else:
             yield decode(AccessControlEntryRecord, 0, value)[0]
-    for name, level in _changes(present["features"], saved["features"]):
-        yield FeatureLevelRecord(name=name, feature_level=level or 0)
 
 
 def _flat(nested: Mapping[Any, Mapping[str, Any]]) -> dict[Any, Any]:
