@@ -20,6 +20,7 @@ from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE, FIRST_WARM_UP_FACTOR, BrokerComparison, Results
 from bench.everyday.load import Load, cold_notices, runnable
 from bench.everyday.rounds import LoadFailed
+from bench.everyday.secured import TlsComparison
 from bench.machine_awake import machine_awake
 from bench.page import Section, comparison_page
 from bench.scenario import Scenario
@@ -63,7 +64,8 @@ def arguments() -> argparse.Namespace:
         "--only",
         action="append",
         metavar="PREFIX",
-        help=f"scenarios whose names start like this; '{everyday.GROUP}' is the first table",
+        help=f"scenarios whose names start like this; '{everyday.GROUP}' is the first table, "
+        f"'{everyday.TLS}' three of its loads with TLS",
     )
     parser.add_argument(
         "--warm-up",
@@ -129,6 +131,8 @@ def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
         return loads, [scenario for scenario in scenarios if not scenario.extra]
     if everyday.GROUP not in only:
         loads = [load for load in loads if load.name.startswith(tuple(only))]
+    with_tls = everyday.secured_loads(everyday.TLS, 0.7)
+    loads += [load for load in with_tls if load.name.startswith(tuple(only))]
     scenarios = [scenario for scenario in scenarios if scenario.name.startswith(tuple(only))]
     if not loads and not scenarios:
         sys.exit(f"no scenario starts with {' or '.join(only)}")
@@ -174,12 +178,14 @@ def compare(
         terms = (competing, options.rounds, Path(scratch), options.baseline)
         # Without `machine_awake`: a broker under such a load sleeps between requests wherever it
         # runs, and being woken is a part of what it costs.
-        of_loads = ClusterComparison(*terms)
-        of_loads.run(loads)
+        with_tls = [load for load in loads if load.name.startswith(everyday.TLS)]
+        of_loads, of_tls = ClusterComparison(*terms), TlsComparison(*terms)
+        of_loads.run([load for load in loads if load not in with_tls])
+        of_tls.run(with_tls)
         of_scenarios = BrokerComparison(*terms)
         with machine_awake():
             of_scenarios.run(scenarios)
-    return of_loads.results | of_scenarios.results
+    return of_loads.results | of_tls.results | of_scenarios.results
 
 
 def main() -> int:

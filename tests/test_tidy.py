@@ -70,6 +70,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/sim/*", rules.supervised, "", "it is the loop itself"),
     ("minikafka/sim/__main__.py", rules.repeatable, "perf_counter", "how fast seeds really run"),
     ("minikafka/experiments/lab/meters.py", rules.repeatable, "time.", "it measures real time"),
+    ("minikafka/experiments/lab/tls.py", rules.imports, "Authority", _OPTIONAL),
     ("minikafka/experiments/report/files.py", rules.imports, "charts", _OPTIONAL),
     ("minikafka/sim/*", rules.exceptions, "Exception", "the loop outlives what runs on it"),
     ("minikafka/broker/main.py", rules.imports, "run_command", "it prepares for the imports"),

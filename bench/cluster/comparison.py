@@ -48,8 +48,7 @@ class ClusterComparison(Comparison[RunningCluster]):
         first = scenarios[0]
         assert isinstance(first, ClusterScenario), "`run` takes no other work"
         settings = settings_for(scenarios, SETTINGS | (ONE_NODE if first.node_count == 1 else {}))
-        software = self.contestants[name]
-        cluster = RunningCluster(directory, first.node_count, settings, software, first_id=1)
+        cluster = self._cluster(name, directory, first.node_count, settings)
         for node in cluster.nodes:
             node.packages = self._packages(name)
         try:
@@ -60,6 +59,12 @@ class ClusterComparison(Comparison[RunningCluster]):
         finally:
             cluster.kill()
             shutil.rmtree(directory)
+
+    def _cluster(
+        self, name: str, directory: Path, node_count: int, settings: dict[str, str]
+    ) -> RunningCluster:
+        """The contestant's nodes, neither formatted nor started."""
+        return RunningCluster(directory, node_count, settings, self.contestants[name], first_id=1)
 
     def _pids(self, brokers: RunningCluster) -> list[int]:
         return [node.pid for node in brokers.nodes]

@@ -23,6 +23,7 @@ from bench.everyday.rounds import (
     run_program,
     running,
 )
+from bench.everyday.secured import SecuredCluster
 
 GO_SOURCES = Path(__file__).with_name("franz")
 _GO_PROGRAM = PROJECT / "build/bench/franz"
@@ -82,6 +83,8 @@ class FranzGo:
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
         plan = asdict(self) | {"brokers": cluster.bootstrap.split(","), "end_offsets": topics}
+        if isinstance(cluster, SecuredCluster):
+            plan |= cluster.access
         return run_program(cluster, [str(_GO_PROGRAM), json.dumps(plan)])
 
 

@@ -33,12 +33,13 @@ class Load(ClusterScenario):
         cpu_ratio_at_most: float | None = None,
         *,
         cpu_ratio_below: float | None = None,
+        latency_ratio_at_most: float | None = 1.0,
         topic_count: int = 1,
         partition_count: int = 12,
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """The ratios are the goal for the brokers' CPU per record, ours over Apache Kafka's."""
+        """The ratios are goals, ours over the reference's; those of CPU are per record."""
         self.name = name
         self.client = client
         self.node_count = node_count
@@ -54,8 +55,8 @@ class Load(ClusterScenario):
         if client.reads_along:
             self.figures = (
                 cpu,
-                Figure("p50_ms", "producer → consumer, p50", "ms", 1.0),
-                Figure("p99_ms", "producer → consumer, p99", "ms", 1.0),
+                Figure("p50_ms", "producer → consumer, p50", "ms", latency_ratio_at_most),
+                Figure("p99_ms", "producer → consumer, p99", "ms", latency_ratio_at_most),
             )
         else:
             rate = Figure("records_per_s", "throughput", "records/s", more_is_better=True)

@@ -7,6 +7,7 @@ from harness.broker import PROJECT, Software
 
 from bench.__main__ import contestants, selected
 from bench.accounting import Spent
+from bench.acls.rights import all_acls
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE
 from bench.everyday import all_loads
@@ -28,6 +29,16 @@ def test_loads_are_chosen_by_prefix_or_all_together():
     assert names(others) == ["start"]
     loads, others = selected(["everyday"])
     assert (names(loads), others) == (names(all_loads()), [])
+
+
+def test_the_loads_with_tls_run_only_when_they_are_named():
+    loads, others = selected(["tls"])
+    assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
+    assert not set(names(loads)) & set(names(selected(None)[0]))
+
+
+def test_there_are_a_thousand_different_acls():
+    assert len(set(map(repr, all_acls()))) == len(all_acls()) == 1_000
 
 
 def test_a_baseline_replaces_the_reference_unless_one_is_named():

@@ -41,8 +41,8 @@ func startConsumers(work plan, book *ledger) *consumers {
 	for index := range work.Consumers {
 		topic := topics[index%len(topics)]
 		owned := &all.owned[index]
-		client, err := kgo.NewClient(
-			kgo.SeedBrokers(work.Brokers...),
+		client, err := work.newClient(
+			index,
 			kgo.ConsumeTopics(topic),
 			kgo.ConsumerGroup(fmt.Sprintf("%s-%d", topic, round)),
 			// An eager balancer settles in one rebalance, the cooperative one in two.

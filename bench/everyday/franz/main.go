@@ -6,6 +6,8 @@
 package main
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -13,6 +15,9 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 // How long anything may take that should take a moment: joining, connecting, the last records.
@@ -21,6 +26,11 @@ const patience = 60 * time.Second
 // plan is the work of one round.
 type plan struct {
 	Brokers []string `json:"brokers"`
+	// With an Authority, a certificate in PEM, clients speak TLS and trust it.
+	Authority string `json:"authority"`
+	// Users are dealt out to the clients, which then log in by PLAIN; all have the same Password.
+	Users    []string `json:"users"`
+	Password string   `json:"password"`
 	// EndOffsets has the topics, and for each partition where this round's records will begin.
 	EndOffsets map[string][]int64 `json:"end_offsets"`
 	// Producers and consumers are dealt out to the topics; the consumers of a topic are a group.
@@ -38,6 +48,21 @@ type plan struct {
 
 func (p plan) topics() []string {
 	return slices.Sorted(maps.Keys(p.EndOffsets))
+}
+
+// newClient makes the producer or consumer of that index.
+func (p plan) newClient(index int, options ...kgo.Opt) (*kgo.Client, error) {
+	options = append(options, kgo.SeedBrokers(p.Brokers...))
+	if p.Authority != "" {
+		trusted := x509.NewCertPool()
+		trusted.AppendCertsFromPEM([]byte(p.Authority))
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: trusted}))
+	}
+	if len(p.Users) > 0 {
+		login := plain.Auth{User: p.Users[index%len(p.Users)], Pass: p.Password}
+		options = append(options, kgo.SASL(login.AsMechanism()))
+	}
+	return kgo.NewClient(options...)
 }
 
 func main() {

@@ -46,8 +46,8 @@ func startProducers(work plan, book *ledger) *producers {
 	}
 	topics := work.topics()
 	for index := range work.Producers {
-		client, err := kgo.NewClient(
-			kgo.SeedBrokers(work.Brokers...),
+		client, err := work.newClient(
+			index,
 			kgo.DefaultProduceTopic(topics[index%len(topics)]),
 			kgo.ProducerLinger(linger),
 			kgo.ProducerBatchCompression(codec),

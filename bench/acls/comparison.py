@@ -1,0 +1,67 @@
+"""Two nodes of the same code, to which clients log in alike; only one has an authorizer."""
+
+import secrets
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from harness.broker import Software
+from harness.cluster import RunningCluster
+
+from bench.acls.rights import LOAD_TEAM, all_acls, services
+from bench.cluster.comparison import ClusterComparison
+from bench.everyday.secured import SecuredCluster
+from bench.scenario import Work
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.messages.create_acls import CreateAclsRequest
+from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
+from minikafka.settings.authorizer import STANDARD_AUTHORIZER
+from minikafka.testing.security.keys import jaas_entry
+
+WITH_ACLS = "with ACLs"
+CONTESTANTS = {WITH_ACLS: Software.MINIKAFKA, "no authorizer": Software.MINIKAFKA}
+# On the plain listener, which no load uses, everybody is ANONYMOUS.
+_AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
+
+
+class AclComparison(ClusterComparison):
+    """The login is PLAIN without TLS, which costs least and so hides least of the authorizer."""
+
+    def _cluster(
+        self, name: str, directory: Path, node_count: int, settings: dict[str, str]
+    ) -> RunningCluster:
+        assert node_count == 1, "a secured cluster has one node"
+        users, password = services(LOAD_TEAM), secrets.token_hex()
+        entry = jaas_entry("PLAIN", {f"user_{user}": password for user in users})
+        settings = settings | {
+            "sasl.enabled.mechanisms": "PLAIN",
+            "listener.name.client.plain.sasl.jaas.config": entry,
+            **(_AUTHORIZER if name == WITH_ACLS else {}),
+        }
+        software, login = self.contestants[name], {"users": users, "password": password}
+        return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", login)
+
+    @contextmanager
+    def _running(
+        self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
+    ) -> Iterator[RunningCluster]:
+        with super()._running(name, directory, scenarios) as cluster:
+            if name == WITH_ACLS:
+                acls = all_acls()
+                results = cluster.ask(CreateAclsRequest(creations=acls), 3).results
+                assert not any(each.error_code for each in results), results
+                cluster.until("all ACLs to act", lambda: _acl_count(cluster) == len(acls))
+            yield cluster
+
+
+def _acl_count(cluster: RunningCluster) -> int:
+    request = DescribeAclsRequest(
+        resource_type_filter=ResourceType.ANY,
+        resource_name_filter=None,
+        pattern_type_filter=PatternType.ANY,
+        principal_filter=None,
+        host_filter=None,
+        operation=AclOperation.ANY,
+        permission_type=PermissionType.ANY,
+    )
+    return sum(len(each.acls) for each in cluster.ask(request, 3).resources)

@@ -1,0 +1,54 @@
+"""The ACLs of a company: five teams of twenty services, each a principal with ten ACLs."""
+
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.messages.create_acls import AclCreation
+
+LOAD_TEAM = "acls"
+"""The team whose services make the loads. The names of its topics and groups begin so."""
+_TEAMS = (LOAD_TEAM, "billing", "search", "shipping", "support")
+_SERVICES_PER_TEAM = 20
+
+
+def services(team: str) -> list[str]:
+    """The names of its users."""
+    return [f"{team}-service-{number}" for number in range(_SERVICES_PER_TEAM)]
+
+
+def all_acls() -> list[AclCreation]:
+    """A thousand different ones, half of them prefixed."""
+    return [
+        acl
+        for team, neighbour in zip(_TEAMS, (*_TEAMS[1:], _TEAMS[0]), strict=True)
+        for number, user in enumerate(services(team))
+        for acl in _acls_of(user, number, team, neighbour)
+    ]
+
+
+def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreation]:
+    """It may use what is its team's, except for the private topics, and a few of another team."""
+    topic, prefixed, literal = ResourceType.TOPIC, PatternType.PREFIXED, PatternType.LITERAL
+    allow, read, write = PermissionType.ALLOW, AclOperation.READ, AclOperation.WRITE
+    rights = [
+        (allow, write, topic, prefixed, f"{team}-"),
+        (allow, read, topic, prefixed, f"{team}-"),
+        (allow, read, ResourceType.GROUP, prefixed, f"{team}-"),
+        (allow, write, ResourceType.TRANSACTIONAL_ID, prefixed, f"{user}-"),
+        (PermissionType.DENY, AclOperation.ALL, topic, prefixed, f"{team}-private-"),
+        (allow, write, topic, literal, "audit"),
+        (allow, write, topic, literal, f"dead-letters-{user}"),
+        (allow, read, topic, literal, f"{neighbour}-orders-1"),
+        (allow, read, topic, literal, f"{neighbour}-services-{number}"),
+        (allow, read, topic, literal, f"{neighbour}-services-{number + _SERVICES_PER_TEAM}"),
+    ]
+    return [
+        AclCreation(
+            resource_type=resource_type,
+            resource_name=name,
+            resource_pattern_type=pattern_type,
+            principal=f"User:{user}",
+            host="*",
+            operation=operation,
+            permission_type=permission,
+        )
+        for permission, operation, resource_type, pattern_type, name in rights
+    ]

@@ -1,0 +1,58 @@
+"""Nodes with a second, secured listener, which the clients of a load use.
+
+Topics are made and records counted through the plain one.
+"""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from harness.broker import Software, free_port
+from harness.cluster import RunningCluster
+
+from bench.cluster.comparison import ClusterComparison
+
+
+class SecuredCluster(RunningCluster):
+    """One node whose listener CLIENT has the `protocol`.
+
+    `access` is how a client gets in: fields of `plan` in franz/main.go.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        settings: Mapping[str, str],
+        software: Software,
+        protocol: str,
+        credentials: Mapping[str, object],
+    ) -> None:
+        super().__init__(directory, 1, settings, software, first_id=1)
+        (node,) = self.nodes
+        address = f"{node.host}:{free_port()}"
+        self.access = {"brokers": [address], **credentials}
+        advertised = f"PLAINTEXT://{node.bootstrap},CLIENT://{address}"
+        protocols = f"PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENT:{protocol}"
+        self.node_settings |= {
+            "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
+            "advertised.listeners": advertised,
+            "listener.security.protocol.map": protocols,
+        }
+        node.configure(self.node_settings)
+
+
+class TlsComparison(ClusterComparison):
+    """Each contestant is one node that shows its clients a certificate, and asks for none."""
+
+    def _cluster(
+        self, name: str, directory: Path, node_count: int, settings: dict[str, str]
+    ) -> RunningCluster:
+        # It needs `cryptography`, which the rest of the benchmark does without.
+        from harness.certificates import Identity
+
+        assert node_count == 1, "a secured cluster has one node"
+        authority = Identity("CN=authority")
+        directory.mkdir(parents=True)
+        key_store = Identity("CN=broker", authority).write_pem(directory / "broker.pem")
+        settings = settings | {"ssl.keystore.type": "PEM", "ssl.keystore.location": key_store}
+        software = self.contestants[name]
+        return SecuredCluster(directory, settings, software, "SSL", {"authority": authority.pem})
