@@ -17,6 +17,7 @@ from minikafka.protocol.principal import ANONYMOUS
 from minikafka.quotas.lookup import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
 from minikafka.quotas.meters import Meters
 from minikafka.quotas.rates import Rate, Window
+from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
     import asyncio
@@ -161,12 +162,18 @@ class MeteredContext(RequestContext):
 
 def _is_exempt(context: RequestContext, request: Any) -> bool:
     """Requests between brokers, and those of a client that has not logged in yet."""
-    key, connection = context.api_key, context.exchange.connection
+    if context.api_key == ApiKey.API_VERSIONS:
+        connection = context.exchange.connection
+        return connection.security.sasl is not None and connection.principal == ANONYMOUS
+    return _is_between_brokers(context, request) and context.caller.may(Right.CLUSTER_ACTION)
+
+
+def _is_between_brokers(context: RequestContext, request: Any) -> bool:
+    """By its form, which any client can give it."""
+    key = context.api_key
     if key == ApiKey.FETCH:
         state = request.replica_state
         return bool(request.replica_id >= 0 or (state is not None and state.replica_id >= 0))
     if key == ApiKey.ADD_PARTITIONS_TO_TXN:
         return context.version >= _BROKERS_ADD_PARTITIONS_SINCE
-    if key == ApiKey.API_VERSIONS:
-        return connection.security.sasl is not None and connection.principal == ANONYMOUS
     return key in CLUSTER_ACTIONS

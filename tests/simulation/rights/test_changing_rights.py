@@ -2,12 +2,14 @@
 
 import asyncio
 import logging
+from itertools import count
 
 import pytest
 from harness.any_message import error_codes
 from simulation.rights.stage import acl, creating, producing, simulated
 
 from minikafka.channel.errors import ChannelError
+from minikafka.protocol.messages import alter_client_quotas as quotas
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
@@ -23,6 +25,7 @@ from minikafka.protocol.messages.offset_commit import (
 )
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest
 from minikafka.records.builder import build_batch
+from minikafka.runtime.clock import WallClock
 from minikafka.security.authorizer.rights import Right
 
 
@@ -216,3 +219,19 @@ async def test_what_has_no_acl_may_be_open_to_everybody(stage):
         "orders": 0,
         "wages": 29,
     }
+
+
+@simulated()
+async def test_only_who_may_act_as_a_broker_is_exempt_from_quotas(stage, monkeypatch):
+    monkeypatch.setattr(WallClock, "now_ns", count(step=10**6).__next__)  # work takes time
+    await stage.operate(creating("orders"))
+    await stage.grant(acl("alice", Right.WRITE_TOPIC, "orders"), acl("bob", Right.CLUSTER_ACTION))
+    entry = quotas.AlterClientQuotasRequestEntryData(
+        entity=[quotas.EntityData(entity_type="user", entity_name=None)],
+        ops=[quotas.OpData(key="request_percentage", value=0.001)],
+    )
+    await stage.operate(quotas.AlterClientQuotasRequest(entries=[entry]))
+    for user, is_throttled in (("alice", True), ("bob", False)):
+        client = await stage.connect(user)
+        answers = [(await fetch(client, "orders", replica_id=7))[0] for _ in range(3)]
+        assert (answers[-1].throttle_time_ms > 0) == is_throttled
