@@ -175,6 +175,8 @@ def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
     found = []
     for key in unknown:
         close = difflib.get_close_matches(key, known, n=1, cutoff=0.8)
+        if _belongs_to_plugin(key.lower()):
+            close = [key.lower()]
         found.append((key, close[0] if close else None))
     return found
 
@@ -182,4 +184,9 @@ def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
 def _belongs_to_plugin(key: str) -> bool:
     if key.startswith(("rsm.config.", "rlmm.config.", "config.providers.")):
         return True
-    return key.startswith("listener.name.") and find_setting(unprefixed(key)) is not None
+    # As in Kafka, the names of listeners and mechanisms are read in lower case only.
+    return (
+        key.startswith("listener.name.")
+        and key.islower()
+        and find_setting(unprefixed(key)) is not None
+    )

@@ -52,8 +52,7 @@ class NodeSasl:
             failure_delay_ms=settings.connection_failed_authentication_delay_ms,
             wall_clock=self._wall_clock,
         )
-        if any(map(takes_unsigned_tokens, self._configs(settings, name))):
-            logger.warning("the listener %s takes unsigned tokens: anybody can be anybody", name)
+        self._warn_of_unsigned_tokens(settings, name)
         return listener
 
     def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
@@ -82,9 +81,15 @@ class NodeSasl:
         """Other mechanisms and JAAS entries from the next login on; all of them, or none."""
         offered, logins = self._changes(settings)
         for name in offered.keys() & self._listeners.keys():
+            if "OAUTHBEARER" not in self._listeners[name].mechanisms:
+                self._warn_of_unsigned_tokens(settings, name)
             self._listeners[name].mechanisms = offered[name]
         for name, (mechanism, new_exchange) in logins.items():
             self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
+
+    def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
+        if any(map(takes_unsigned_tokens, self._configs(settings, name))):
+            logger.warning("the listener %s takes unsigned tokens: anybody can be anybody", name)
 
     def _changes(
         self, settings: BrokerSettings

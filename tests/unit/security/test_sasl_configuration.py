@@ -102,6 +102,14 @@ async def test_a_jaas_file_is_read_only_when_it_is_needed(tmp_path: Path) -> Non
         mechanisms({OF_PLAIN + JAAS: ""}, options)
 
 
+async def test_unsigned_tokens_that_are_enabled_later_are_warned_of_once(caplog) -> None:
+    settings = BrokerSettings.parse(SETTINGS | {"sasl.enabled.mechanisms": "PLAIN"})
+    security = NodeSecurity(settings, WallClock(), Scope("test", print))
+    for _ in range(2):
+        security.reconfigure(BrokerSettings.parse(SETTINGS))
+    assert caplog.text.count("the listener CLIENT takes unsigned tokens") == 1
+
+
 def test_the_address_of_a_provider_must_be_allowed() -> None:
     values = {JWKS: "file:/keys", OF_OAUTH + HANDLER: JWT_VALIDATOR}
     key = "org.apache.kafka.sasl.oauthbearer.allowed.urls"

@@ -347,6 +347,14 @@ def test_unknown_keys_are_told_with_what_may_have_been_meant() -> None:
     assert BrokerSettings.parse(values).num_partitions == 3
 
 
+@pytest.mark.parametrize(
+    "key",
+    ["listener.name.CLIENT.ssl.client.auth", "listener.name.client.PLAIN.sasl.jaas.config"],
+)
+def test_a_prefix_with_capitals_is_never_read_and_so_is_unknown(key: str) -> None:
+    assert unknown_keys({key: "required", key.lower(): "required"}) == [(key, key.lower())]
+
+
 def test_what_somebody_relies_on_without_effect_is_known() -> None:
     values = {
         "metric.reporters": "com.example.Reporter",
