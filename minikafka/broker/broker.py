@@ -140,7 +140,9 @@ class Broker:
             # Before anything is written.
             require_known_authorizer(self._settings)
             self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
+            self._security.is_starting = True
             await self._start()
+            self._security.is_starting = False
         except _REASONS as error:
             await self._close()
             raise StartError(str(error)) from error

@@ -38,7 +38,8 @@ class DynamicListeners:
     def reconfigure(self, settings: BrokerSettings) -> None:
         """Begin to follow these settings."""
         self._wanted = {listener.name: listener for listener in settings.broker_listeners()}
-        if self._task is None and self._wanted != self._listeners.configured:
+        differs = self._wanted != self._listeners.configured or self._listeners.outdated()
+        if self._task is None and differs:
             self._task = self._scope.spawn(self._follow(), "change listeners")
 
     async def settled(self) -> None:
@@ -60,7 +61,10 @@ class DynamicListeners:
         former_ports = []
         for name, listener in wanted.items():
             former = listeners.configured.get(name, listener)
-            if former.security_protocol != listener.security_protocol:
+            if (
+                former.security_protocol != listener.security_protocol
+                or name in listeners.outdated()
+            ):
                 listeners.remove(name)  # whether the new one opens or not
             if listeners.configured.get(name) != listener:
                 former_ports += await self._open(listener)

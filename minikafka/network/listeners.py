@@ -69,6 +69,12 @@ class Listeners:
             and not all(map(_is_loopback, self._server.bound_hosts(name)))
         ]
 
+    def outdated(self) -> list[str]:
+        """The names of those that were out of the settings, if only for a moment."""
+        return [
+            name for name, each in self._security_of.items() if not self._security.follows(each)
+        ]
+
     async def take_ports(self, listeners: Iterable[Listener]) -> None:
         """Listen without letting anybody in. Raises ListenError."""
         for listener in listeners:

@@ -28,7 +28,8 @@ class NodeSecurity:
     """Owns the security of each listener, and of the connections that this node opens.
 
     `to_brokers` connects to the listener between brokers, `to_controllers` to the first of
-    `controller.listener.names`; each uses the settings of that listener, as in Kafka.
+    `controller.listener.names`; each uses the settings of that listener, as in Kafka. The node
+    sets `is_starting` while it catches up with the settings that were altered before its start.
     """
 
     def __init__(
@@ -38,6 +39,7 @@ class NodeSecurity:
         scope: Scope | None = None,
     ) -> None:
         """Only SASL needs the clock, and the scope for its tasks. Raises SecurityConfigError."""
+        self.is_starting = False
         self._settings = settings
         self._wall_clock = wall_clock
         self._scope = scope
@@ -58,6 +60,10 @@ class NodeSecurity:
         if key not in self._listeners:
             self._listeners[key] = self._listener_security(*key)
         return self._listeners[key]
+
+    def follows(self, security: ListenerSecurity) -> bool:
+        """Whether changes still reach it: not once its listener has been out of the settings."""
+        return any(each is security for each in self._listeners.values())
 
     async def start(self, image: MetadataImage) -> None:
         """Before anybody is let in; `image` is the node's. Raises SecurityConfigError."""
@@ -92,7 +98,7 @@ class NodeSecurity:
             self._tls.pop(key, None)
         altered = () if self._image is None else self._image.broker_configs(settings.node_id)
         for factory in self._tls.values():
-            factory.reconfigure(settings, altered)
+            factory.reconfigure(settings, altered, is_starting=self.is_starting)
         try:
             if self._sasl is not None:
                 self._sasl.reconfigure(settings)

@@ -1,12 +1,15 @@
 """Nodes as processes that speak mutual TLS to clients, to each other and in the quorum."""
 
 import asyncio
+import ssl
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from harness.broker import RunningBroker, Software, free_port
 from harness.certificates import Identity, client_context, jks
 from harness.cluster import RunningCluster
+from harness.peer import Peer
 
 from minikafka_client import Admin, BrokerError, Consumer, Producer, ResourceType
 
@@ -83,6 +86,39 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
     for node in cluster.nodes:
         log = node.output_file.read_text()
         assert ("hush" in log, "Traceback" in log, "without authentication" in log) == (False,) * 3
+
+
+async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_restart_too(
+    tmp_path: Path,
+) -> None:
+    broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
+    others = f"PLAINTEXT://{broker.bootstrap},CONTROLLER://127.0.0.1:{broker.controller_port}"
+    listeners = {"listeners": f"{others},SSL://127.0.0.1:{port}"}
+    protocols = {
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
+    }
+    key = {"ssl.keystore.location": Identity("CN=node", ROOT).write_pem(tmp_path / "node.pem")}
+    broker.configure(listeners | protocols | key)
+    mutual = {
+        "listener.name.ssl.ssl.truststore.certificates": ROOT.pem,
+        "listener.name.ssl.ssl.client.auth": "required",
+    }
+    alice = Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem")
+
+    def is_served(own_file: str | None) -> bool:
+        with Peer(broker.host, port) as peer, suppress(ssl.SSLError, ConnectionError):
+            context = client_context(ROOT, own_file)
+            peer.socket = context.wrap_socket(peer.socket, server_hostname="localhost")
+            return bool(peer.api_versions())
+        return False
+
+    with broker:
+        async with Admin(broker.bootstrap) as admin:
+            await admin.alter_configs(ResourceType.BROKER, 0, {"listeners": others})
+            await admin.alter_configs(ResourceType.BROKER, 0, listeners | mutual)
+        broker.stop()
+        broker.start()
+        assert (is_served(alice), is_served(None)) == (True, False)
 
 
 def test_a_broker_that_is_open_to_other_machines_says_so_in_one_line(tmp_path: Path) -> None:

@@ -46,8 +46,11 @@ class SslFactory:
         `reconfigure` does not ask that: after a restart it takes several changes in one step.
         """
         present, renewed = self.contexts, self._renewed(settings, altered_keys)
-        if self._is_between_brokers and renewed is not present:
-            with self._naming_the_listener():
+        if renewed is present:
+            return
+        with self._naming_the_listener():
+            _require_compatible(present, renewed)
+            if self._is_between_brokers:
                 present.require_handshake_with(renewed)
                 renewed.require_handshake_with(present)
 
@@ -67,15 +70,22 @@ class SslFactory:
             if (config, stores) == (present.config, present.stores):
                 return present
             renewed = SslContexts(config, stores)
-            _require_compatible(present, renewed)
             if self._is_between_brokers:
                 renewed.require_handshake_with(renewed)
         return renewed
 
-    def reconfigure(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
-        """Follow the settings in effect. What is no good is logged, and does no harm."""
+    def reconfigure(
+        self, settings: BrokerSettings, altered_keys: Collection[str], *, is_starting: bool = False
+    ) -> None:
+        """Follow the settings in effect. What is no good is logged, and does no harm.
+
+        A node that `is_starting` also takes what needs a restart: this is one.
+        """
         try:
             renewed = self._renewed(settings, altered_keys)
+            if not is_starting:
+                with self._naming_the_listener():
+                    _require_compatible(self.contexts, renewed)
         except SecurityConfigError as error:
             logger.error("%s; it goes on with the stores and settings that it had", error)
             return

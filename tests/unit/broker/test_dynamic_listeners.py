@@ -42,12 +42,13 @@ def with_listeners(settings: BrokerSettings, *listeners: str) -> BrokerSettings:
 class Running:
     """A registered broker that accepts connections, without anything behind them."""
 
-    def __init__(self, node: Any, listeners: Listeners, settings: BrokerSettings) -> None:
+    def __init__(self, node: Any, settings: BrokerSettings) -> None:
         self.node = node
-        self.listeners = listeners
+        self.security = NodeSecurity(settings)
+        self.listeners = Listeners(settings, self.security)
         self.settings = settings
         self.lifecycle = make_lifecycle(node, 2)
-        self.dynamic = DynamicListeners(listeners, self.lifecycle, node.scope)
+        self.dynamic = DynamicListeners(self.listeners, self.lifecycle, node.scope)
 
     async def change(self, *listeners: str) -> dict[str, int]:
         """Other listeners; the ports that the metadata tells, by name."""
@@ -63,10 +64,10 @@ class Running:
 async def running(node: Any, **values: str) -> AsyncIterator[Running]:
     given = {key.replace("_", "."): value for key, value in values.items()}
     settings = BrokerSettings.parse({"listeners": OWN, **given})
-    listeners = Listeners(settings, NodeSecurity(settings))
+    found = Running(node, settings)
+    listeners = found.listeners
     try:
         await listeners.take_ports(settings.broker_listeners())
-        found = Running(node, listeners, settings)
         await found.lifecycle.register(listeners.advertised())
         await found.lifecycle.unfence()
         await listeners.accept(echo)
@@ -105,6 +106,22 @@ async def test_a_listener_comes_and_goes(make_node: Any) -> None:
         assert await is_served(own)
         assert broker.lifecycle.broker_epoch == epoch
         assert not broker.node.quorum.image.brokers[2].fenced
+
+
+async def test_a_listener_that_left_and_came_back_unnoticed_is_opened_anew(make_node: Any) -> None:
+    """Else it would keep a security that no change of the settings reaches any more."""
+    async with running(await make_node()) as broker:
+        new = f"NEW://127.0.0.1:{free_port()}"
+        port = (await broker.change(OWN, new))["NEW"]
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        writer.write(b"\0\0\0\1x")
+        await reader.readexactly(5)
+        for step in ((OWN,), (OWN, new)):
+            broker.security.reconfigure(with_listeners(broker.settings, *step))
+        await broker.change(OWN, new)
+        assert await asyncio.wait_for(reader.read(), 10) == b""
+        writer.close()
+        assert await is_served(port)
 
 
 async def test_a_listener_moves(make_node: Any) -> None:
