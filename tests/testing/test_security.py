@@ -8,6 +8,7 @@ from pathlib import Path
 import confluent_kafka
 import pytest
 from aiokafka import AIOKafkaProducer
+from simulation.rights.stage import producing
 from testing.foreign_clients import PATIENCE_S, until
 from testing.projects import ROOT, Project
 
@@ -22,6 +23,7 @@ from minikafka.protocol.messages.describe_delegation_token import (
     DescribeDelegationTokenRequest,
     DescribeDelegationTokenResponse,
 )
+from minikafka.protocol.messages.produce import ProduceResponse
 from minikafka.testing import Cluster, connect
 from minikafka_client import Admin, AuthenticationError, AuthorizationError, Producer
 
@@ -96,6 +98,20 @@ def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
         send(cluster, password="second")
         cluster.reset()
         send(cluster)
+
+
+@pytest.mark.parametrize(("rights", "is_created"), [("write", False), ("write,create", True)])
+async def test_a_spared_producer_needs_the_right_to_create(launcher, rights, is_created):
+    security = {"kind": "plain", "tls": False, "rights": {"alice": f"{rights} topic t"}}
+    async with Cluster(launcher=launcher, security=security) as cluster:
+        host, port = cluster.bootstrap.split(":")
+        with closing(await open_channel(host, int(port), client_id="t", timeout_s=30)) as channel:
+            await log_in(channel, "PLAIN", plain("alice", "alice-secret"), 30)
+            request = producing(await cluster.aio.create_topic("t"))
+            await channel.call(request, ProduceResponse, 30, at_most=12)
+            assert await cluster.aio.reset(spare_producers=True) == ["t"]
+            await channel.call(request, ProduceResponse, 30, at_most=12)
+        assert ("t" in await cluster.aio.topics()) == is_created
 
 
 async def test_a_snapshot_has_the_delegation_tokens(launcher):
