@@ -193,6 +193,26 @@ def test_a_trace_context_has_four_fields_whatever_its_flags() -> None:
     assert context._replace(sampled=False).to_headers()["traceparent"].endswith("-02")
 
 
+async def test_a_tracer_that_wraps_another_is_not_passed_over(shared_broker: RunningBroker) -> None:
+    class WithTenant:
+        def __getattr__(self, name: str) -> object:
+            return getattr(inner, name)
+
+        def inject(self, topic: str) -> dict[str, str]:
+            return {**inner.inject(topic), "tenant": "a"}
+
+        def process(self, record: ConsumerRecord) -> object:
+            return inner.process(record)
+
+    inner, topic = traced()[0], await new_topic(shared_broker)
+    async with Producer(shared_broker.bootstrap, tracer=WithTenant()) as producer:
+        producer.post(topic, b"")
+    assert set(dict((await first_record(shared_broker, topic)).headers)) == {
+        "traceparent",
+        "tenant",
+    }
+
+
 async def test_a_new_trace_takes_nothing_of_a_forwarded_one(shared_broker: RunningBroker) -> None:
     tracer, topic = W3CTracer(), await new_topic(shared_broker)
     async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, Protocol, Self, TypeAlias, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, Self, TypeAlias, TypeGuard, runtime_checkable
 
 from minikafka.runtime.entropy import random_source
 from minikafka_client.serialization.interfaces import RecordLike
@@ -70,6 +70,11 @@ class SpanTracer(Tracer, Protocol):
         batch_count: int | None = None,
     ) -> SendSpan:
         """Called in the sender's context; `batch_count` is the number of records of `send_many`."""
+
+
+def records_spans(tracer: object) -> TypeGuard[SpanTracer]:
+    """Goes by the class: a wrapper's `__getattr__` would lead past its own `inject`."""
+    return issubclass(type(tracer), SpanTracer)
 
 
 def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -> Sequence[Header]:

@@ -10,6 +10,7 @@ from minikafka_client.observability.tracing import (
     SendSpan,
     SpanTracer,
     Tracer,
+    records_spans,
     with_trace_headers,
 )
 from minikafka_client.producer.delivery import Delivery
@@ -23,7 +24,7 @@ class TracedSends:
     def __init__(self, tracer: Tracer, config: ClientConfig) -> None:
         self._tracer = tracer
         self._spans: SpanTracer | None = None
-        if isinstance(tracer, SpanTracer):
+        if records_spans(tracer):
             self._spans = tracer.for_client(client_id=config.client_id, server=config.bootstrap[0])
 
     def send(

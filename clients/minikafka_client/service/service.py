@@ -18,7 +18,7 @@ from minikafka_client.consumer.settings import topic_names, topic_pattern
 from minikafka_client.errors import ClientError, Closed, ConfigError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.observability.metrics import Metrics
-from minikafka_client.observability.tracing import SpanTracer
+from minikafka_client.observability.tracing import records_spans
 from minikafka_client.options.translation import translate_call
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
 from minikafka_client.service.dead_letters import DeadLetters
@@ -82,7 +82,7 @@ class Service(Generic[K, V]):
             shared = {k: v for k, v in options.items() if k in ConnectionOptions.__annotations__}
             shared["max_request_bytes"] = max_request_bytes
             self._dead_letters = DeadLetters(bootstrap, dead_letter_topic, group, shared)
-        if isinstance(tracer := options.get("tracer"), SpanTracer) and not isinstance(tracer, type):
+        if records_spans(tracer := options.get("tracer")):
             client_id = options.get("client_id", "minikafka-consumer")
             server = parse_bootstrap(bootstrap)[0]
             tracer = tracer.for_client(client_id=client_id, group=group, server=server)
