@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NoReturn
 
 from minikafka.security.errors import HandshakeRefused, tls_reason
 
@@ -63,11 +63,9 @@ class TlsSession:
         Raises HandshakeRefused; `records` then has the alert.
         """
         if not self._is_tls:
-            self._outgoing.write(_INTERNAL_ERROR_ALERT)
-            raise HandshakeRefused("the client speaks plaintext, and this listener TLS")
+            self.refuse("the client speaks plaintext, and this listener TLS")
         if self.handshake_bytes > _HANDSHAKE_MAX_BYTES:
-            self._outgoing.write(_INTERNAL_ERROR_ALERT)
-            raise HandshakeRefused(f"it takes more than {_HANDSHAKE_MAX_BYTES} bytes")
+            self.refuse(f"it takes more than {_HANDSHAKE_MAX_BYTES} bytes")
         if self._contexts is None:
             self._contexts = contexts
             self._tls = contexts.server.wrap_bio(self._incoming, self._outgoing, server_side=True)
@@ -80,6 +78,11 @@ class TlsSession:
             reason = tls_reason(error) if has_key else "this listener has no key store"
             raise HandshakeRefused(reason) from None
         return True
+
+    def refuse(self, reason: str) -> NoReturn:
+        """Raises HandshakeRefused, for a reason that OpenSSL has no alert for."""
+        self._outgoing.write(_INTERNAL_ERROR_ALERT)
+        raise HandshakeRefused(reason)
 
     def principal(self) -> KafkaPrincipal:
         """Who the client's certificate says that it is. Raises HandshakeRefused."""

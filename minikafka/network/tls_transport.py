@@ -120,6 +120,8 @@ class TlsTransport(asyncio.BufferedProtocol):
     def step(self) -> None:
         """Called by `Handshakes`: go on with what has come in."""
         try:
+            if self._factory.is_closed:
+                self._session.refuse("the TLS settings of this listener could not be applied")
             if self._session.shake_hands(self._factory.contexts):
                 if self.connection.security.sasl is None:  # else the login says who it is
                     self.connection.principal = self._session.principal()

@@ -99,8 +99,9 @@ async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_r
     }
     key = {"ssl.keystore.location": Identity("CN=node", ROOT).write_pem(tmp_path / "node.pem")}
     broker.configure(listeners | protocols | key)
+    (trusted := tmp_path / "trusted.pem").write_text(ROOT.pem)
     mutual = {
-        "listener.name.ssl.ssl.truststore.certificates": ROOT.pem,
+        "listener.name.ssl.ssl.truststore.location": str(trusted),
         "listener.name.ssl.ssl.client.auth": "required",
     }
     alice = Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem")
@@ -119,6 +120,11 @@ async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_r
         broker.stop()
         broker.start()
         assert (is_served(alice), is_served(None)) == (True, False)
+
+        trusted.unlink()
+        broker.stop()
+        broker.start()
+        assert (is_served(alice), is_served(None)) == (False, False), "not the file's open settings"
 
 
 def test_a_broker_that_is_open_to_other_machines_says_so_in_one_line(tmp_path: Path) -> None:

@@ -33,6 +33,12 @@ class SslConfig(NamedTuple):
         return f"SslConfig({self.keystore_name}, {self.truststore_name})"
 
     @property
+    def admission(self) -> tuple[str | None, ...]:
+        """What decides who gets in, and as whom."""
+        trusted = self.truststore_location, self.truststore_certificates
+        return *trusted, self.client_auth, self.principal_mapping_rules
+
+    @property
     def keystore_name(self) -> str:
         """What a message calls the key store."""
         location = self.keystore_location

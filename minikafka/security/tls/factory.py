@@ -21,10 +21,14 @@ logger = logging.getLogger("minikafka.security")
 
 
 class SslFactory:
-    """Owns `contexts`, with which the next connection to or from this listener begins."""
+    """Owns `contexts`, with which the next connection to or from this listener begins.
+
+    While it `is_closed`, they would let in others than the settings say, so nobody is let in.
+    """
 
     def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
         """Raises SecurityConfigError."""
+        self.is_closed = False
         self._listener = listener
         self._protocol = protocol
         self._is_between_brokers = (
@@ -87,8 +91,15 @@ class SslFactory:
                 with self._naming_the_listener():
                     _require_compatible(self.contexts, renewed)
         except SecurityConfigError as error:
-            logger.error("%s; it goes on with the stores and settings that it had", error)
+            wanted = ssl_config(settings, self._listener, self._protocol)
+            if is_starting:
+                self.is_closed = wanted.admission != self.contexts.config.admission
+            if self.is_closed:
+                logger.error("%s; it refuses all clients", error)
+            else:
+                logger.error("%s; it goes on with the stores and settings that it had", error)
             return
+        self.is_closed = False
         if renewed is not self.contexts:
             self.contexts = renewed
             logger.info("the listener %s has new TLS stores or settings", self._listener)
