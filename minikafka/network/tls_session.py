@@ -20,6 +20,8 @@ _HANDSHAKE_MAX_BYTES: Final = 128 << 10
 _HANDSHAKE_RECORD: Final = 0x16
 _INTERNAL_ERROR_ALERT: Final = bytes.fromhex("15030300020250")
 """Kafka's answer to plaintext. Clients know these bytes, and tell their users to turn TLS on."""
+_UNKNOWN_CA_ALERT: Final = bytes.fromhex("15030300020230")
+_BAD_CERTIFICATE_ALERT: Final = bytes.fromhex("1503030002022a")
 
 
 class TlsSession:
@@ -74,6 +76,10 @@ class TlsSession:
         except ssl.SSLWantReadError:
             return False
         except ssl.SSLError as error:
+            # Kafka names its authorities, so most clients withhold a foreign certificate and hear
+            # bad_certificate. `ssl` cannot name them. TLS 1.3 encrypts its alert, which stays.
+            alert = self.records()
+            self._outgoing.write(_BAD_CERTIFICATE_ALERT if alert == _UNKNOWN_CA_ALERT else alert)
             has_key = self._contexts.stores.keys
             reason = tls_reason(error) if has_key else "this listener has no key store"
             raise HandshakeRefused(reason) from None

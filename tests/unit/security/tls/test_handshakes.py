@@ -111,6 +111,17 @@ def test_a_refusal_is_an_alert_and_one_line(
     run(loop_name, main())
 
 
+@pytest.mark.parametrize(
+    ("version", "alert"), [(TLS_12, "BAD_CERTIFICATE"), (TLS_13, "UNKNOWN_CA")]
+)
+async def test_the_alert_for_a_foreign_authority(tmp_path: Path, version, alert) -> None:
+    """Kafka's where it is not encrypted; librdkafka's tests ask for that one."""
+    foreign = Identity("CN=alice", Identity("CN=other"))
+    async with listening(MUTUAL) as listener:
+        with pytest.raises(ssl.SSLError, match=f"ALERT_{alert}"):
+            await listener.principal(context_of(tmp_path, foreign, version))
+
+
 async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> None:
     async with listening(BROKER.inline()) as listener:
         with pytest.raises(ssl.SSLCertVerificationError):
