@@ -7,6 +7,7 @@ package. The packages themselves can be installed wherever minikafka came from.
 from typing import Final
 
 _COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
+_SECURITY: Final = ("cryptography>=43", "pyjwt>=2.10")
 _HTTP: Final = "aiohttp>=3.10"
 
 REQUIREMENTS: Final = {
@@ -16,11 +17,16 @@ REQUIREMENTS: Final = {
     "json-schema": (_HTTP, "jsonschema>=4.18"),
     "protobuf": (_HTTP, "protobuf>=4.25"),
     "opentelemetry": ("opentelemetry-api>=1.20",),
-    "security": ("cryptography>=43", "pyjwt>=2.10"),
+    "security": _SECURITY,
     "console": (_HTTP,),
     "metrics": ("prometheus-client>=0.21",),
     "cli": ("rich>=13.7",),
-    "bench": (*_COMPRESSION, "matplotlib>=3.9", "py-spy>=0.4; platform_system == 'Linux'"),
+    "bench": (
+        *_COMPRESSION,
+        *_SECURITY,
+        "matplotlib>=3.9",
+        "py-spy>=0.4; platform_system == 'Linux'",
+    ),
 }
 """As in pyproject.toml; a test compares them."""
 

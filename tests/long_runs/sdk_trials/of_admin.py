@@ -3,9 +3,19 @@
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from long_runs.sdk_trials.world import BRIEFLY, GROUP, PLACE, TOPIC, Call, World, trial
-from minikafka_client import EARLIEST, Admin, NewTopic, ResourceType
+from minikafka_client import (
+    EARLIEST,
+    Acl,
+    AclOperation,
+    AclResourceType,
+    Admin,
+    NewTopic,
+    ResourceType,
+)
 
 Ask = Callable[[Admin, World, float], Awaitable[object]]
+
+ACL = Acl(AclResourceType.TOPIC, TOPIC, "User:trials", AclOperation.READ)
 
 CALLS: dict[str, Ask] = {
     "create_topic": lambda admin, world, ms: admin.create_topic(
@@ -59,6 +69,18 @@ CALLS: dict[str, Ask] = {
     "describe_client_quotas": lambda admin, _, ms: admin.describe_client_quotas(timeout_ms=ms),
     "alter_client_quotas": lambda admin, _, ms: admin.alter_client_quotas(
         {"user": "trials"}, {"producer_byte_rate": 1e9}, timeout_ms=ms
+    ),
+    "create_acls": lambda admin, _, ms: admin.create_acls([ACL], timeout_ms=ms),
+    "describe_acls": lambda admin, _, ms: admin.describe_acls(timeout_ms=ms),
+    "delete_acls": lambda admin, _, ms: admin.delete_acls([ACL], timeout_ms=ms),
+    "upsert_scram_credential": lambda admin, _, ms: admin.upsert_scram_credential(
+        "trials", "SCRAM-SHA-256", "secret", timeout_ms=ms
+    ),
+    "describe_scram_credentials": lambda admin, _, ms: admin.describe_scram_credentials(
+        timeout_ms=ms
+    ),
+    "delete_scram_credential": lambda admin, _, ms: admin.delete_scram_credential(
+        "nobody", "SCRAM-SHA-256", timeout_ms=ms
     ),
 }
 

@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 from unit.api.test_transactional_produce import Verifier
-from unit.api.test_transactions import ID, OFFSETS, Producer, add, end, new_producer, ready, state
+from unit.api.test_transactions import ID, Producer, end, new_producer, ready, state
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from minikafka.protocol.messages.end_txn import EndTxnRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -199,7 +200,10 @@ async def test_a_group_whose_partition_is_not_open_yet(ready: Any) -> None:
 
 async def stage_with_a_late_verification(cluster: Any, producer: Producer) -> tuple[Any, Any]:
     """The commit under way, and what delivers the consent of its transaction coordinator."""
-    await add(cluster, producer, (OFFSETS, cluster.services.groups.partition_for("g")))
+    request = AddOffsetsToTxnRequest(
+        transactional_id=ID, producer_id=producer[0], producer_epoch=producer[1], group_id="g"
+    )
+    assert (await cluster.ask(request, 3)).error_code == 0
     verifier = cluster.services.transaction_managers.verifier = Verifier()
     verifier.slow = asyncio.Queue()
     staging = asyncio.ensure_future(stage(cluster, producer, 7, version=4))
