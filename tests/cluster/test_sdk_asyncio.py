@@ -398,9 +398,9 @@ async def test_a_refused_transaction_repeats_no_output(stage: Stage, in_a_task: 
     await stage.fill("abc")
     bootstrap, topic, output = stage.broker.bootstrap, stage.topic, await new_topic(stage.broker)
     consumer = Consumer(bootstrap, topic, group=topic, start="earliest", auto_commit_ms=None)
-    refusals, aborts = [nested], []
+    refusals, aborts, committed = [nested], [], []
     async with Producer(bootstrap, transactional_id=topic) as producer, consumer:
-        while await stage.committed() < 3:
+        while b"2" not in committed:
             batch = await consumer.next_batch(30_000)
             try:
                 async with producer.transaction(consumer):
@@ -410,5 +410,8 @@ async def test_a_refused_transaction_repeats_no_output(stage: Stage, in_a_task: 
                         await (asyncio.create_task(call) if in_a_task else call)
             except TransactionAborted as error:
                 aborts.append(error.retriable)
+            else:
+                committed += batch.values()
+    await stage.until_committed(3)  # the markers follow the commit
     assert await committed_values(stage.broker, output) == [b"0", b"1", b"2"]
     assert aborts == [True] * in_a_task
