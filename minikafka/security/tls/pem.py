@@ -12,7 +12,8 @@ from typing import Final
 from minikafka.security.tls.certificate import Certificate, read_certificate
 from minikafka.security.tls.entries import KeyEntry, StoreError
 
-_BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----((?:[^-]|-(?!----))*+)-----END \1-----")
+# Single hyphens are in header lines. No possessive quantifier: before Python 3.11.5 they miss.
+_BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
 #: how OpenSSL's traditional format says that a key is encrypted (RFC 1421)
 _ENCRYPTION: Final = re.compile(rb"\s*Proc-Type: 4,ENCRYPTED\s*(DEK-Info: [\w-]+,[0-9A-Fa-f]+)\s")
 _LINE_BYTES: Final = 48
