@@ -168,8 +168,10 @@ def test_a_failing_test_tells_of_its_wait_and_of_every_cluster_that_it_used(proj
     flags = ("--minikafka-timeout=100ms", "--minikafka-log")
     said = project.run(*project.pytest(*flags, project.write("test_it.py", FAILING)), code=1)
     assert "3 failed, 1 passed" in said, said
+    # The summary repeats each error, in full where the variable CI is set.
+    reports = said.partition("short test summary info")[0]
     in_vain, in_a_block, never_closed = (
-        part.partition("Kafka cluster events")[2] for part in said.split("_ test_")[1:]
+        part.partition("Kafka cluster events")[2] for part in reports.split("_ test_")[1:]
     )
     assert "WaitTimeout: after 0.1 s: kafka_consumer has got no record from topic1" in said
     assert "test_leaves_a_producer left the client 'global' open" in in_vain
