@@ -44,9 +44,9 @@ from minikafka.runtime.tasks import Scope
 from minikafka.security.errors import SecurityConfigError
 from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import ControllerServices
-from minikafka.settings.authorizer import require_known_authorizer
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
+from minikafka.settings.keys.authorizer import require_known_authorizer
 
 logger = logging.getLogger("minikafka.broker")
 

@@ -19,11 +19,11 @@ from minikafka.broker.configuration_files import read_properties
 from minikafka.broker.process import Announcement, run_broker, set_up_logging
 from minikafka.log.checkpoints import META_PROPERTIES
 from minikafka.runtime.parent import parent_to_follow
-from minikafka.settings.accepted import is_removed
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
+from minikafka.settings.keys.accepted import is_removed
+from minikafka.settings.keys.sasl import require_allowed_urls, system_properties
 from minikafka.settings.presets import ALONE, DATA_DIRECTORY, DEV
-from minikafka.settings.sasl import require_allowed_urls, system_properties
 from minikafka.settings.text_file import TextFileError
 
 USAGE_ERROR = 2

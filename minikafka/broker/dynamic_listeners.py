@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from minikafka.network.listeners import Listeners
     from minikafka.runtime.tasks import Scope
     from minikafka.settings.broker import BrokerSettings
-    from minikafka.settings.listeners import Listener
+    from minikafka.settings.keys.listeners import Listener
 
 logger = logging.getLogger("minikafka.broker")
 

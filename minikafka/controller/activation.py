@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller.elr_safety import MIN_INSYNC_REPLICAS
+from minikafka.controller.replicas.elr_safety import MIN_INSYNC_REPLICAS
 from minikafka.metadata.features import (
     BOOTSTRAP_LEVELS,
     ELIGIBLE_LEADER_REPLICAS,

@@ -11,24 +11,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from minikafka.controller import (
-    acls,
-    alter_partition,
-    brokers,
-    client_quotas,
-    configs,
-    controllers,
-    delegation_tokens,
-    directories,
-    elections,
-    feature_updates,
-    partitions,
-    producer_ids,
-    reassignments,
-    scram_credentials,
-    topics,
-    unregistration,
-)
+from minikafka.controller import configs, feature_updates, partitions, producer_ids, topics
+from minikafka.controller.access import acls, client_quotas, delegation_tokens, scram_credentials
+from minikafka.controller.nodes import brokers, controllers, directories, unregistration
 from minikafka.controller.refusals import (
     Refusal,
     refuse_configs,
@@ -39,6 +24,7 @@ from minikafka.controller.refusals import (
     refuse_quotas,
     refuse_reassignments,
 )
+from minikafka.controller.replicas import alter_partition, elections, reassignments
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
 from minikafka.security.authorizer.rights import ALTER_CONFIGS, Right

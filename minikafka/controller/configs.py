@@ -10,7 +10,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any, Protocol
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.elr_safety import check_min_insync_replicas, elr_records
+from minikafka.controller.replicas.elr_safety import check_min_insync_replicas, elr_records
 from minikafka.metadata.image import (
     BROKER_RESOURCE,
     CLIENT_METRICS_RESOURCE,

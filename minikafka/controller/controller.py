@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller import activation, brokers
+from minikafka.controller import activation
 from minikafka.controller.commands import COMMANDS
 from minikafka.controller.decision import Decision
+from minikafka.controller.nodes import brokers
 from minikafka.controller.periodic_tasks import PeriodicTasks
 from minikafka.controller.state import ControllerState
 from minikafka.metadata.delta import MetadataDelta

@@ -10,7 +10,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.elr_safety import MIN_INSYNC_REPLICAS
+from minikafka.controller.replicas.elr_safety import MIN_INSYNC_REPLICAS
 from minikafka.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     KRAFT_VERSION,

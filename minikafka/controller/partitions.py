@@ -6,7 +6,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.placement import place_replicas
+from minikafka.controller.replicas.placement import place_replicas
 from minikafka.metadata.snapshot import partition_record
 from minikafka.metadata.topic_image import PartitionImage
 from minikafka.metadata.topic_names import INTERNAL_TOPICS

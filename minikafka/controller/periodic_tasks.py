@@ -16,11 +16,11 @@ from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from minikafka.controller.brokers import fence
+from minikafka.controller.access.delegation_tokens import expired_tokens
 from minikafka.controller.decision import Decision
-from minikafka.controller.delegation_tokens import expired_tokens
-from minikafka.controller.leadership import leader_elections
-from minikafka.controller.partition_change import Election
+from minikafka.controller.nodes.brokers import fence
+from minikafka.controller.replicas.leadership import leader_elections
+from minikafka.controller.replicas.partition_change import Election
 from minikafka.metadata.topic_image import NO_LEADER
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller.brokers import check_broker_epoch
 from minikafka.controller.decision import Decision
+from minikafka.controller.nodes.brokers import check_broker_epoch
 from minikafka.protocol.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,
     AllocateProducerIdsResponse,

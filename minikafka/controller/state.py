@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from minikafka.controller.partition_change import PartitionRules
-from minikafka.controller.sessions import BrokerSessions
+from minikafka.controller.nodes.sessions import BrokerSessions
+from minikafka.controller.replicas.partition_change import PartitionRules
 from minikafka.metadata.features import ELIGIBLE_LEADER_REPLICAS, METADATA_VERSION
 from minikafka.metadata.image import MetadataImage
 from minikafka.metadata.record_versions import has_directories

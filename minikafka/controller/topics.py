@@ -9,7 +9,6 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.elr_safety import elr_records
 from minikafka.controller.partitions import (
     RECORDS_PER_REQUEST,
     assigned_partition,
@@ -18,6 +17,7 @@ from minikafka.controller.partitions import (
     partition_records,
     placed_partitions,
 )
+from minikafka.controller.replicas.elr_safety import elr_records
 from minikafka.metadata.image import TOPIC_RESOURCE
 from minikafka.metadata.topic_names import METADATA_TOPIC, illegal_name_reason
 from minikafka.protocol.errors import ErrorCode, KafkaError

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from minikafka.security.listener import ListenerSecurity
     from minikafka.security.node import NodeSecurity
     from minikafka.settings.broker import BrokerSettings
-    from minikafka.settings.listeners import Listener
+    from minikafka.settings.keys.listeners import Listener
 
 logger = logging.getLogger("minikafka.broker")
 

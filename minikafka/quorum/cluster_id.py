@@ -20,14 +20,14 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
-from minikafka.settings.listeners import parse_host_and_port
+from minikafka.settings.keys.listeners import parse_host_and_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from minikafka.security.channel_builder import ChannelBuilder
     from minikafka.settings.broker import BrokerSettings
-    from minikafka.settings.quorum import Voter
+    from minikafka.settings.keys.quorum import Voter
 
 _LOG = logging.getLogger("minikafka.storage")
 

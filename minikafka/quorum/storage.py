@@ -31,7 +31,7 @@ from minikafka.protocol.metadata_records import decode_record, encode_record
 from minikafka.raft.snapshots import BOOTSTRAP_FILE, Snapshot, snapshot_name
 from minikafka.raft.voters import Voter, VoterSet
 from minikafka.runtime.entropy import random_uuid
-from minikafka.settings.listeners import parse_host_and_port
+from minikafka.settings.keys.listeners import parse_host_and_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

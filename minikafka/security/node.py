@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from minikafka.security.sasl.node import NodeSasl
     from minikafka.security.tls.factory import SslFactory
     from minikafka.settings.broker import BrokerSettings
-    from minikafka.settings.listeners import Listener
+    from minikafka.settings.keys.listeners import Listener
 
 logger = logging.getLogger("minikafka.security")
 

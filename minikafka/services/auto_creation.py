@@ -23,7 +23,7 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from minikafka.settings.accepted import accepted_settings
+from minikafka.settings.keys.accepted import accepted_settings
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope

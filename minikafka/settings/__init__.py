@@ -7,8 +7,8 @@ the rule for changing it while the broker runs, and extreme values for the simul
 | module | holds |
 |---|---|
 | `kinds`, `declare` | value types of Kafka's ConfigDef; `Setting`, `setting()`, `SettingError` |
-| `server listeners quorum log replication groups transactions` | declarations by concept |
-| `accepted*` | the keys that Kafka knows and minikafka takes without acting upon them |
+| `keys` | declarations by concept |
+| `keys/accepted*` | the keys that Kafka knows and minikafka takes without acting upon them |
 | `broker`, `topic`, `resources` | resolved settings of a broker, a topic; group and metrics keys |
 | `dynamic` | the effective settings of a node: its own and those altered while it runs |
 | `derived`, `consistency` | settings that follow from others; combinations that are refused |

@@ -3,16 +3,16 @@
 from collections.abc import Mapping
 from typing import Any, Protocol
 
-from minikafka.settings.accepted import accepted_settings
 from minikafka.settings.consistency import require_consistent
 from minikafka.settings.declare import Setting
 from minikafka.settings.derived import fill_from_others, standalone, with_node_and_broker_id
 from minikafka.settings.group_limits import require_group_limits
-from minikafka.settings.listeners import Listener
-from minikafka.settings.node import NodeSettings
-from minikafka.settings.quorum import Voter
-from minikafka.settings.sasl import require_known_class
-from minikafka.settings.ssl import require_whole_pem
+from minikafka.settings.keys.accepted import accepted_settings
+from minikafka.settings.keys.listeners import Listener
+from minikafka.settings.keys.node import NodeSettings
+from minikafka.settings.keys.quorum import Voter
+from minikafka.settings.keys.sasl import require_known_class
+from minikafka.settings.keys.ssl import require_whole_pem
 
 __all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"]
 

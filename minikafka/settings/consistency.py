@@ -2,8 +2,8 @@
 
 from minikafka.settings.declare import SettingError
 from minikafka.settings.derived import security_protocols
-from minikafka.settings.listeners import Listener, listeners_text
-from minikafka.settings.node import NodeSettings
+from minikafka.settings.keys.listeners import Listener, listeners_text
+from minikafka.settings.keys.node import NodeSettings
 
 _MEBIBYTE = 1024 * 1024
 

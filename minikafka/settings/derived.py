@@ -3,14 +3,14 @@
 from typing import Any
 
 from minikafka.settings.declare import SettingError
-from minikafka.settings.groups import CONSUMER_ASSIGNOR_CLASSES
-from minikafka.settings.listeners import (
+from minikafka.settings.keys.groups import CONSUMER_ASSIGNOR_CLASSES
+from minikafka.settings.keys.listeners import (
     DEFAULT_PROTOCOL_MAP,
     Listener,
     listeners_text,
     parse_protocol_map,
 )
-from minikafka.settings.node import NodeSettings
+from minikafka.settings.keys.node import NodeSettings
 
 _MINUTE_MS = 60 * 1000
 _HOUR_MS = 60 * _MINUTE_MS

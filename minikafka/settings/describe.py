@@ -9,9 +9,9 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
-from minikafka.settings.accepted import accepted_settings
 from minikafka.settings.broker import BrokerSettings, find_setting, unprefixed
 from minikafka.settings.declare import Setting
+from minikafka.settings.keys.accepted import accepted_settings
 from minikafka.settings.kinds import UNKNOWN_TYPE
 from minikafka.settings.resources import client_metrics_settings, group_settings
 from minikafka.settings.topic import TopicSettings

@@ -6,22 +6,22 @@
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from minikafka.settings import accepted_coordinators, accepted_operation, accepted_security
-from minikafka.settings.accepted import read_table
 from minikafka.settings.declare import Setting
-from minikafka.settings.groups import GroupSettings
+from minikafka.settings.keys import accepted_coordinators, accepted_operation, accepted_security
+from minikafka.settings.keys.accepted import read_table
+from minikafka.settings.keys.groups import GroupSettings
+from minikafka.settings.keys.listeners import ListenerSettings
+from minikafka.settings.keys.log import LogSettings
+from minikafka.settings.keys.quorum import QuorumSettings
+from minikafka.settings.keys.replication import ReplicationSettings
+from minikafka.settings.keys.sasl import SaslSettings
+from minikafka.settings.keys.server import ServerSettings
+from minikafka.settings.keys.ssl import SslSettings
+from minikafka.settings.keys.transactions import TransactionSettings
 from minikafka.settings.kinds import INT_MAX, LONG_MAX
-from minikafka.settings.listeners import ListenerSettings
-from minikafka.settings.log import LogSettings
 from minikafka.settings.presets import DEV
-from minikafka.settings.quorum import QuorumSettings
-from minikafka.settings.replication import ReplicationSettings
 from minikafka.settings.resources import client_metrics_settings, group_settings, limits
-from minikafka.settings.sasl import SaslSettings
-from minikafka.settings.server import ServerSettings
-from minikafka.settings.ssl import SslSettings
 from minikafka.settings.topic import TopicSettings
-from minikafka.settings.transactions import TransactionSettings
 
 _HEAD: Final = """\
 # Configuration

@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final
 
-from minikafka.settings.accepted import read_table
 from minikafka.settings.broker import BrokerSettings, find_setting
 from minikafka.settings.declare import Setting, SettingError, SettingRequestError
+from minikafka.settings.keys.accepted import read_table
 
 _GROUP_TABLE: Final = """\
 consumer.assignment.interval.ms: int = 1000, 0..

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import Setting, SettingError
-from minikafka.settings.topic_keys import POLICIES, TopicKeys
+from minikafka.settings.keys.topic import POLICIES, TopicKeys
 
 _NOTHING: Final[Mapping[str, str]] = {}
 

@@ -19,7 +19,7 @@ import pytest
 if TYPE_CHECKING:
     from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
     from minikafka.testing.cluster import Cluster
-    from minikafka.testing.pool import ClusterPool
+    from minikafka.testing.pytest_run.pool import ClusterPool
 
 _PYTEST_VERSION = getattr(pytest, "version_tuple", (6,))
 _POOL = "minikafka-pool"
@@ -114,7 +114,7 @@ def _configure_run(config: pytest.Config, flags: Namespace) -> None:
         given = {name: lines for name in _OPTIONS if (lines := _lines(config, flags, name))}
         if not given:
             return
-        from minikafka.testing.run_options import parse_run_options
+        from minikafka.testing.pytest_run.options import parse_run_options
 
         run = _stash(config)[_RUN] = parse_run_options(given)
     except ValueError as error:
@@ -126,7 +126,7 @@ def _configure_run(config: pytest.Config, flags: Namespace) -> None:
             pool = _pool(config)
         except ClusterError as error:
             raise pytest.UsageError(str(error)) from None
-        from minikafka.testing.configured_run import ConfiguredRun
+        from minikafka.testing.pytest_run.configured_run import ConfiguredRun
 
         config.pluginmanager.register(ConfiguredRun(config, pool))
 
@@ -205,7 +205,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
     """Show the events with a failure."""
     report = (yield).get_result()
     if report.failed and "minikafka.testing.running" in sys.modules:
-        from minikafka.testing.failure_report import sections
+        from minikafka.testing.pytest_run.failure_report import sections
 
         pool: Any = item.config.pluginmanager.get_plugin(_POOL)
         own, left_open = (pool.cluster_of(item), pool.left_open_by) if pool else (None, {})
@@ -234,8 +234,8 @@ def _pool(config: pytest.Config) -> ClusterPool:
 
             launcher = Launcher()
             config.add_cleanup(launcher.close)
-            from minikafka.testing.pool import ClusterPool
-            from minikafka.testing.run_options import RunOptions
+            from minikafka.testing.pytest_run.options import RunOptions
+            from minikafka.testing.pytest_run.pool import ClusterPool
 
         pool = ClusterPool(launcher, _stash(config).get(_RUN, RunOptions({}, {})))
         config.add_cleanup(pool.close)
@@ -258,7 +258,7 @@ def _minikafka_pool(pytestconfig: pytest.Config) -> ClusterPool:
 @pytest.fixture
 def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> Iterator[Cluster]:
     """The one cluster behind all fixtures of a test."""
-    from minikafka.testing.choice import chosen_arguments
+    from minikafka.testing.pytest_run.choice import chosen_arguments
 
     run, brokers_min = _minikafka_pool.run.cluster, 3 if _wants_three(request) else 1
     try:
@@ -300,7 +300,7 @@ def kafka_cluster(_minikafka_three: None, _minikafka: Cluster) -> Cluster:
 @pytest.fixture(scope="session")
 def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> Cluster:
     """The run's cluster, for fixtures of a wider scope. What they set up stays."""
-    from minikafka.testing.choice import SessionCheck
+    from minikafka.testing.pytest_run.choice import SessionCheck
 
     pytestconfig.pluginmanager.register(SessionCheck(_minikafka_pool), _SESSION_CHECK)
     return _minikafka_pool.share()

@@ -15,7 +15,7 @@ from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.network.listeners import Listeners
 from minikafka.security.channel_builder import ChannelBuilder
 from minikafka.services.node_services import ControllerServices
-from minikafka.settings.listeners import Listener
+from minikafka.settings.keys.listeners import Listener
 
 NOBODY = -1
 

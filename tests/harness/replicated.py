@@ -63,7 +63,7 @@ from minikafka.runtime.tasks import Scope
 from minikafka.security.node import NodeSecurity
 from minikafka.services.node_services import BrokerServices
 from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.replication import RACK_AWARE
+from minikafka.settings.keys.replication import RACK_AWARE
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.loop import SimLoop, simulation

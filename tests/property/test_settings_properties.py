@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.settings.accepted import accepted_settings
 from minikafka.settings.broker import BrokerSettings, find_setting
 from minikafka.settings.declare import SettingError
+from minikafka.settings.keys.accepted import accepted_settings
 from minikafka.settings.properties import PropertiesError, parse_properties
 
 LETTERS = st.characters(exclude_categories=("Cs",))

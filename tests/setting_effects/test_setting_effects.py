@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.settings.authorizer import AuthorizerSettings
 from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.sasl import SaslSettings
-from minikafka.settings.ssl import SslSettings
+from minikafka.settings.keys.authorizer import AuthorizerSettings
+from minikafka.settings.keys.sasl import SaslSettings
+from minikafka.settings.keys.ssl import SslSettings
 from setting_effects import (
     connections,
     coordinators,

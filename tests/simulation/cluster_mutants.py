@@ -16,7 +16,8 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.api.partitions import offsets
-from minikafka.controller import alter_partition, brokers
+from minikafka.controller.nodes import brokers
+from minikafka.controller.replicas import alter_partition
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.coordinators.runtime import coordinator_context
 from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext

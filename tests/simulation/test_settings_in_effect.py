@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.ssl import SslSettings
+from minikafka.settings.keys.ssl import SslSettings
 from minikafka.settings.topic import TopicSettings
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode

@@ -38,7 +38,7 @@ def test_asks(request, monkeypatch):
 HEAD_START = """
 import sys
 
-has_begun = "minikafka.testing.pool" in sys.modules
+has_begun = "minikafka.testing.pytest_run.pool" in sys.modules
 {own_fixture}
 def test_it(tmp_path, {fixture}):
     assert has_begun == {is_ours}

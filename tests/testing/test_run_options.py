@@ -5,7 +5,7 @@ from confluent_kafka.admin import AdminClient
 from testing.foreign_clients import PATIENCE_S
 
 from minikafka.testing import Cluster
-from minikafka.testing.run_options import parse_run_options
+from minikafka.testing.pytest_run.options import parse_run_options
 
 
 def advertised(cluster):

@@ -1,8 +1,8 @@
 """DescribeAcls (key 29), CreateAcls (30), DeleteAcls (31), each v1-3: KIP-140, KIP-290.
 
-Any node describes what its image has; changes are the controller's (`controller/acls.py`). Without
-an authorizer the answer is SECURITY_DISABLED. A filter or binding with a value that stands for
-"unknown" closes the connection.
+Any node describes what its image has; changes are the controller's (`controller/access/acls.py`).
+Without an authorizer the answer is SECURITY_DISABLED. A filter or binding with a value that stands
+for "unknown" closes the connection.
 """
 
 from __future__ import annotations

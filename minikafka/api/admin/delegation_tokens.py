@@ -1,13 +1,17 @@
 """The four APIs of delegation tokens (38 to 41; KIP-48, KIP-373).
 
-The controller decides all changes (`controller/delegation_tokens.py`).
+The controller decides all changes (`controller/access/delegation_tokens.py`).
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller.delegation_tokens import creation_response, owner_of, require_own_login
+from minikafka.controller.access.delegation_tokens import (
+    creation_response,
+    owner_of,
+    require_own_login,
+)
 from minikafka.dispatch.context import NodeContext, RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.delegation_tokens import token_hmac

@@ -17,7 +17,7 @@ from minikafka.protocol.acls import (
     PermissionType,
 )
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.settings.authorizer import super_users
+from minikafka.settings.keys.authorizer import super_users
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from minikafka.protocol.scram import SCRAM_BY_NAME
 from minikafka.security.errors import SecurityConfigError
 from minikafka.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
-from minikafka.settings.sasl import JAVA_PACKAGE
+from minikafka.settings.keys.sasl import JAVA_PACKAGE
 from minikafka.settings.text_file import TextFileError, decode_text
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from minikafka.security.sasl.oauthbearer import OAuthBearerServer
 from minikafka.security.sasl.plain import PlainServer
 from minikafka.security.sasl.scram import ScramCredentials, ScramServer
 from minikafka.security.sasl.unsecured_tokens import UnsecuredValidator
-from minikafka.settings.sasl import JWT_VALIDATOR
+from minikafka.settings.keys.sasl import JWT_VALIDATOR
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -18,7 +18,7 @@ from minikafka.channel.sasl_mechanisms import (
     password_exchanges,
 )
 from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
-from minikafka.settings.sasl import JWT_RETRIEVER
+from minikafka.settings.keys.sasl import JWT_RETRIEVER
 
 if TYPE_CHECKING:
     from minikafka.runtime.clock import WallClock

@@ -10,7 +10,7 @@ from minikafka.log.checkpoints import MetaProperties, uuid_text
 from minikafka.quorum.storage import DYNAMIC_KRAFT_VERSION, FirstMetadata, format_directory
 from minikafka.raft.voters import Voter, VoterSet
 from minikafka.runtime.entropy import random_uuid
-from minikafka.settings.replication import RACK_AWARE
+from minikafka.settings.keys.replication import RACK_AWARE
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from minikafka.controller.scram_credentials import credential_record
+from minikafka.controller.access.scram_credentials import credential_record
 from minikafka.metadata.image import BROKER_RESOURCE
 from minikafka.protocol.acls import WILDCARD, PermissionType
 from minikafka.protocol.records.metadata.access_control_entry_record import (

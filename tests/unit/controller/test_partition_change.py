@@ -6,7 +6,11 @@ from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
-from minikafka.controller.partition_change import PartitionRules, PartitionTarget, change_partition
+from minikafka.controller.replicas.partition_change import (
+    PartitionRules,
+    PartitionTarget,
+    change_partition,
+)
 from minikafka.metadata.replay import merge_partition_change
 from minikafka.metadata.topic_image import PartitionImage
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minikafka.controller.placement import place_replicas
+from minikafka.controller.replicas.placement import place_replicas
 from minikafka.metadata.image import BrokerImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_partitions import (

@@ -14,7 +14,7 @@ from harness.listening_controller import ControllerStage
 
 from minikafka.quorum.cluster_id import derived_cluster_id, find_cluster_id
 from minikafka.security.channel_builder import ChannelBuilder
-from minikafka.settings.quorum import parse_voters
+from minikafka.settings.keys.quorum import parse_voters
 
 
 @pytest.fixture

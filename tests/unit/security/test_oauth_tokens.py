@@ -26,7 +26,7 @@ from minikafka.security.sasl.mechanism import Authenticated, LoginRefused
 from minikafka.security.sasl.token_retriever import TokenRetriever
 from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.sasl import JWT_VALIDATOR
+from minikafka.settings.keys.sasl import JWT_VALIDATOR
 
 NOW_S = 1_000_000
 OWN = "listener.name.client.oauthbearer."

@@ -12,7 +12,7 @@ from minikafka.security.node import NodeSecurity
 from minikafka.security.sasl.mechanism import LoginRefused
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
-from minikafka.settings.sasl import (
+from minikafka.settings.keys.sasl import (
     JAVA_PACKAGE,
     JWT_RETRIEVER,
     JWT_VALIDATOR,

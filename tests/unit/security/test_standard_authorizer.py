@@ -18,8 +18,8 @@ from minikafka.security.authorizer.caller import Caller
 from minikafka.security.authorizer.rights import Right
 from minikafka.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.services.audit_log import MAX_LINES_PER_WINDOW, WINDOW_S, AuditLog
-from minikafka.settings.authorizer import STANDARD_AUTHORIZER
 from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 
 def acl(text, **fields):

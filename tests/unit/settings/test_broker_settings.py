@@ -1,8 +1,8 @@
 import pytest
 
-from minikafka.settings.accepted import accepted_settings
 from minikafka.settings.broker import BrokerSettings, Listener, Voter, unknown_keys
 from minikafka.settings.declare import SettingError
+from minikafka.settings.keys.accepted import accepted_settings
 from minikafka.settings.properties import parse_properties
 
 #: the keys that Kafka's own config/server.properties sets

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from minikafka.settings.accepted import accepted_settings
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.describe import (
     ConfigEntry,
@@ -20,6 +19,7 @@ from minikafka.settings.describe import (
     describe_group,
     describe_topic,
 )
+from minikafka.settings.keys.accepted import accepted_settings
 
 RECORDED: dict[str, Any] = json.loads(
     (Path(__file__).parent / "recorded_configs.json").read_text(encoding="utf-8")

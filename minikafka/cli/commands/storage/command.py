@@ -44,7 +44,7 @@ from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
-from minikafka.settings.listeners import parse_host_and_port
+from minikafka.settings.keys.listeners import parse_host_and_port
 from minikafka.settings.text_file import TextFileError
 
 _VOTERS_KNOWN: Final = (

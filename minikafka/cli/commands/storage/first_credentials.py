@@ -14,7 +14,7 @@ from random import Random
 from typing import Final
 
 from minikafka.cli.exits import ToolError
-from minikafka.controller.scram_credentials import FEATURE_3_5_IV2, credential_record
+from minikafka.controller.access.scram_credentials import FEATURE_3_5_IV2, credential_record
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )

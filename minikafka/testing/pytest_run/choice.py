@@ -9,8 +9,8 @@ from typing import Any, Final
 import pytest
 
 from minikafka.testing.cluster import Cluster
-from minikafka.testing.pool import ClusterPool
 from minikafka.testing.processes.options import node_configs, topic_arguments
+from minikafka.testing.pytest_run.pool import ClusterPool
 
 Arguments = Mapping[str, Any]
 """Keywords of `Cluster`."""

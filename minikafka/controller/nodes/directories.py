@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller.brokers import check_broker_epoch
 from minikafka.controller.decision import Decision
-from minikafka.controller.leadership import may_lead
-from minikafka.controller.partition_change import PartitionTarget, change_partition
+from minikafka.controller.nodes.brokers import check_broker_epoch
+from minikafka.controller.replicas.leadership import may_lead
+from minikafka.controller.replicas.partition_change import PartitionTarget, change_partition
 from minikafka.metadata.directory_ids import LOST, is_online_directory
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.assign_replicas_to_dirs import (

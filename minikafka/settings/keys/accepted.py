@@ -11,8 +11,8 @@ is unset, no default is "". `relied_upon` is as in `declare`. A backslash contin
 from functools import cache
 from typing import Any, Final
 
-from minikafka.settings import accepted_coordinators, accepted_operation, accepted_security
 from minikafka.settings.declare import Dynamic, Setting, one_of_any_case, setting
+from minikafka.settings.keys import accepted_coordinators, accepted_operation, accepted_security
 from minikafka.settings.kinds import (
     BOOLEAN,
     CLASS,

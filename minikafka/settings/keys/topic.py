@@ -7,6 +7,12 @@ Each has at most one broker key as its default (`synonyms`), under another name 
 from typing import Final
 
 from minikafka.settings.declare import Declared, setting
+from minikafka.settings.keys.log import (
+    CLEANUP_POLICIES,
+    COMPRESSION_TYPES,
+    TIMESTAMP_TYPES,
+    gzip_level_reason,
+)
 from minikafka.settings.kinds import (
     BOOLEAN,
     DOUBLE,
@@ -18,12 +24,6 @@ from minikafka.settings.kinds import (
     STRING,
     Kind,
     parse_list,
-)
-from minikafka.settings.log import (
-    CLEANUP_POLICIES,
-    COMPRESSION_TYPES,
-    TIMESTAMP_TYPES,
-    gzip_level_reason,
 )
 
 POLICIES: Final = Kind[frozenset[str]](

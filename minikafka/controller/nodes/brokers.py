@@ -20,7 +20,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.leadership import (
+from minikafka.controller.replicas.leadership import (
     handle_broker_offline,
     handle_broker_unfenced,
     handle_directories_offline,

@@ -3,8 +3,8 @@
 from typing import Final, NamedTuple
 
 from minikafka.settings.declare import Declared, setting
+from minikafka.settings.keys.listeners import parse_host_and_port
 from minikafka.settings.kinds import BOOLEAN, INT, LIST, LIST_TYPE, LONG, Kind, parse_list
-from minikafka.settings.listeners import parse_host_and_port
 
 
 class Voter(NamedTuple):

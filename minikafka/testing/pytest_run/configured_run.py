@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from minikafka.testing.errors import ClusterError
-from minikafka.testing.pool import ClusterPool
+from minikafka.testing.pytest_run.pool import ClusterPool
 
 
 class ConfiguredRun:

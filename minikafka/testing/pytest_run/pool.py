@@ -13,7 +13,7 @@ import pytest
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.processes.launcher import Launcher
-from minikafka.testing.run_options import RunOptions
+from minikafka.testing.pytest_run.options import RunOptions
 from minikafka.testing.state import Snapshot
 
 _CLUSTERS_MAX: Final = 4

@@ -2,16 +2,16 @@
 
 from collections.abc import Mapping
 
-from minikafka.settings.authorizer import AuthorizerSettings
-from minikafka.settings.groups import GroupSettings
-from minikafka.settings.listeners import ListenerSettings
-from minikafka.settings.log import LogSettings
-from minikafka.settings.quorum import QuorumSettings
-from minikafka.settings.replication import ReplicationSettings
-from minikafka.settings.sasl import SaslSettings
-from minikafka.settings.server import ServerSettings
-from minikafka.settings.ssl import SslSettings
-from minikafka.settings.transactions import TransactionSettings
+from minikafka.settings.keys.authorizer import AuthorizerSettings
+from minikafka.settings.keys.groups import GroupSettings
+from minikafka.settings.keys.listeners import ListenerSettings
+from minikafka.settings.keys.log import LogSettings
+from minikafka.settings.keys.quorum import QuorumSettings
+from minikafka.settings.keys.replication import ReplicationSettings
+from minikafka.settings.keys.sasl import SaslSettings
+from minikafka.settings.keys.server import ServerSettings
+from minikafka.settings.keys.ssl import SslSettings
+from minikafka.settings.keys.transactions import TransactionSettings
 
 
 class NodeSettings(

@@ -23,7 +23,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from minikafka.controller.reassignment_replicas import complete
+from minikafka.controller.replicas.reassignment_replicas import complete
 from minikafka.metadata.topic_image import NO_LEADER
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 

@@ -14,14 +14,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.leadership import may_lead
-from minikafka.controller.partition_change import Election, PartitionTarget, change_partition
 from minikafka.controller.partitions import (
     check_assignment,
     choose_directory,
     invalid_assignment,
 )
-from minikafka.controller.reassignment_replicas import (
+from minikafka.controller.replicas.leadership import may_lead
+from minikafka.controller.replicas.partition_change import (
+    Election,
+    PartitionTarget,
+    change_partition,
+)
+from minikafka.controller.replicas.reassignment_replicas import (
     original_replicas,
     plan,
     target_replication_factor,

@@ -15,8 +15,12 @@ from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.leadership import may_lead
-from minikafka.controller.partition_change import Election, PartitionTarget, change_partition
+from minikafka.controller.replicas.leadership import may_lead
+from minikafka.controller.replicas.partition_change import (
+    Election,
+    PartitionTarget,
+    change_partition,
+)
 from minikafka.metadata.directory_ids import UNASSIGNED
 from minikafka.metadata.record_types import LEADER_UNCHANGED
 from minikafka.metadata.topic_image import NO_LEADER

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.controller.partition_change import PartitionTarget, change_partition
+from minikafka.controller.replicas.partition_change import PartitionTarget, change_partition
 from minikafka.metadata.directory_ids import is_online_directory
 from minikafka.metadata.topic_image import NO_LEADER
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
     from uuid import UUID
 
-    from minikafka.controller.partition_change import Election, PartitionRules
+    from minikafka.controller.replicas.partition_change import Election, PartitionRules
     from minikafka.controller.state import ControllerState
     from minikafka.metadata.record_types import MetadataRecord
     from minikafka.metadata.topic_image import PartitionImage, TopicImage

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.controller.decision import Decision
-from minikafka.controller.leadership import handle_broker_offline
+from minikafka.controller.replicas.leadership import handle_broker_offline
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.unregister_broker import (
     UnregisterBrokerRequest,

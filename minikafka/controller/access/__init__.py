@@ -1,0 +1,1 @@
+"""The commands that say who may do what and how much: ACLs, credentials, tokens, quotas."""

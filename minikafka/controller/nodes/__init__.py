@@ -1,0 +1,1 @@
+"""The commands about nodes: registration, heartbeats and sessions, log directories, leaving."""

@@ -1,0 +1,1 @@
+"""The replicas of partitions: where they are, which are in sync, which one leads."""

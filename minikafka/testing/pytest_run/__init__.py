@@ -1,0 +1,1 @@
+"""What the pytest plugin does for a run: its options, its pool of clusters, its reports."""
