@@ -51,6 +51,8 @@ _LAZY_NAMES: Final = {
         "ConfigOperation ConfigSource CreatedTopic FeatureLevels LogDirDescription NewTopic "
         "ProducerDescription QuorumDescription QuorumReplica Reassignment ReplicaSize "
         "ResourceType TopicDescription "
+        "ShareGroupDescription ShareMemberDescription ShareOffset "
+        "StreamsGroupDescription StreamsMemberDescription Subtopology Task "
         "Acl AclFilter AclOperation AclResourceType PatternType PermissionType"
     ),
     "assignors": ("Assignor Subscription"),
@@ -92,6 +94,13 @@ if TYPE_CHECKING:
         Reassignment,
         ReplicaSize,
         ResourceType,
+        ShareGroupDescription,
+        ShareMemberDescription,
+        ShareOffset,
+        StreamsGroupDescription,
+        StreamsMemberDescription,
+        Subtopology,
+        Task,
         TopicDescription,
         TransactionDescription,
         TransactionListing,
@@ -197,8 +206,15 @@ __all__ = [
     "SentBatch",
     "SerializationError",
     "Service",
+    "ShareGroupDescription",
+    "ShareMemberDescription",
+    "ShareOffset",
     "Stall",
+    "StreamsGroupDescription",
+    "StreamsMemberDescription",
     "Subscription",
+    "Subtopology",
+    "Task",
     "Timeout",
     "TlsError",
     "TokenProvider",

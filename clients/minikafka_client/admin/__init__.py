@@ -15,6 +15,17 @@ from minikafka_client.admin.groups import (
     MemberDescription,
     PartitionLag,
 )
+from minikafka_client.admin.share_groups import (
+    ShareGroupDescription,
+    ShareMemberDescription,
+    ShareOffset,
+)
+from minikafka_client.admin.streams_groups import (
+    StreamsGroupDescription,
+    StreamsMemberDescription,
+    Subtopology,
+    Task,
+)
 from minikafka_client.admin.transactions import TransactionDescription, TransactionListing
 from minikafka_client.admin.types import (
     ClusterDescription,
@@ -60,6 +71,13 @@ __all__ = [
     "Reassignment",
     "ReplicaSize",
     "ResourceType",
+    "ShareGroupDescription",
+    "ShareMemberDescription",
+    "ShareOffset",
+    "StreamsGroupDescription",
+    "StreamsMemberDescription",
+    "Subtopology",
+    "Task",
     "TopicDescription",
     "TransactionDescription",
     "TransactionListing",

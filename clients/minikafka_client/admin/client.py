@@ -18,6 +18,8 @@ from minikafka_client.admin.cluster import ClusterAdmin
 from minikafka_client.admin.configs import ConfigAdmin
 from minikafka_client.admin.groups import GroupAdmin
 from minikafka_client.admin.partitions import PartitionAdmin
+from minikafka_client.admin.share_groups import ShareGroupAdmin
+from minikafka_client.admin.streams_groups import StreamsGroupAdmin
 from minikafka_client.admin.topics import TopicAdmin
 from minikafka_client.admin.transactions import TransactionAdmin
 from minikafka_client.admin.users import UserAdmin
@@ -32,6 +34,8 @@ class Admin(
     PartitionAdmin,
     ConfigAdmin,
     GroupAdmin,
+    ShareGroupAdmin,
+    StreamsGroupAdmin,
     TransactionAdmin,
     ClusterAdmin,
     AclAdmin,

@@ -47,6 +47,17 @@ CALLS: dict[str, Ask] = {
     "delete_group_offsets": lambda admin, _, ms: admin.delete_group_offsets(
         GROUP, [(TOPIC, 2)], timeout_ms=ms
     ),
+    "describe_share_group": lambda admin, _, ms: admin.describe_share_group("q", timeout_ms=ms),
+    "list_share_group_offsets": lambda admin, _, ms: admin.list_share_group_offsets(
+        "q", timeout_ms=ms
+    ),
+    "alter_share_group_offsets": lambda admin, _, ms: admin.alter_share_group_offsets(
+        "q", {PLACE: 1}, timeout_ms=ms
+    ),
+    "delete_share_group_offsets": lambda admin, _, ms: admin.delete_share_group_offsets(
+        "q", [TOPIC], timeout_ms=ms
+    ),
+    "describe_streams_group": lambda admin, _, ms: admin.describe_streams_group("s", timeout_ms=ms),
     "describe_cluster": lambda admin, _, ms: admin.describe_cluster(timeout_ms=ms),
     "unregister_broker": lambda admin, _, ms: admin.unregister_broker(77, timeout_ms=ms),
     "describe_log_dirs": lambda admin, _, ms: admin.describe_log_dirs(0, timeout_ms=ms),
