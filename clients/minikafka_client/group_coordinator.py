@@ -115,12 +115,12 @@ class GroupCoordinator(Coordinator):
         await self._cluster.retry(attempt, deadline)
 
     async def committed(
-        self, places: list[TopicPartition] | None, deadline: float
+        self, places: list[TopicPartition] | None, deadline: float, *, require_stable: bool = True
     ) -> dict[TopicPartition, int]:
         """The offsets that the group has (None: all), retrying. Raises BrokerError, Timeout."""
 
         async def attempt() -> dict[TopicPartition, int]:
-            offsets, failures = await self.fetch_offsets(places, deadline)
+            offsets, failures = await self.fetch_offsets(places, deadline, stable=require_stable)
             raise_worst(failures.values())
             return offsets
 
@@ -169,10 +169,10 @@ class GroupCoordinator(Coordinator):
         return failures
 
     async def fetch_offsets(
-        self, places: list[TopicPartition] | None, deadline: float
+        self, places: list[TopicPartition] | None, deadline: float, *, stable: bool = True
     ) -> tuple[dict[TopicPartition, int], Failures]:
-        """One OffsetFetch; an offset that an open transaction holds fails. Raises as `ask`."""
-        request = partial(_offset_fetch, self.group_id, places)
+        """One OffsetFetch; if `stable`, an offset in an open transaction fails. Raises as `ask`."""
+        request = partial(_offset_fetch, self.group_id, places, stable)
         answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)
         group = answer.groups[0] if answer.groups else answer
         self.check(group.error_code)
@@ -194,15 +194,17 @@ class GroupCoordinator(Coordinator):
 
 
 def _offset_fetch(
-    group_id: str, places: list[TopicPartition] | None, version: int
+    group_id: str, places: list[TopicPartition] | None, stable: bool, version: int
 ) -> OffsetFetchRequest:
     """Version 7 brought stable offsets (KIP-447), version 8 a list of groups (KIP-709)."""
     asked = by_topic(places or ()).items()
     if version < 8:
         plain = [OffsetFetchRequestTopic(name=name, partition_indexes=each) for name, each in asked]
         return OffsetFetchRequest(
-            group_id=group_id, topics=None if places is None else plain, require_stable=version == 7
+            group_id=group_id,
+            topics=None if places is None else plain,
+            require_stable=stable and version == 7,
         )
     topics = [OffsetFetchRequestTopics(name=name, partition_indexes=each) for name, each in asked]
     group = OffsetFetchRequestGroup(group_id=group_id, topics=None if places is None else topics)
-    return OffsetFetchRequest(groups=[group], require_stable=True)
+    return OffsetFetchRequest(groups=[group], require_stable=stable)

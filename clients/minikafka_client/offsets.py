@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Final, NamedTuple
@@ -42,6 +43,37 @@ async def list_offsets(
     Tries again after retriable errors. Raises BrokerError, Timeout.
     """
     found: dict[TopicPartition, FoundOffset] = {}
+    await _ask_until_found(cluster, asked, found, deadline, isolation_level)
+    return found
+
+
+async def try_list_offsets(
+    cluster: Cluster, asked: Mapping[TopicPartition, int], deadline: float, isolation_level: int
+) -> dict[TopicPartition, FoundOffset | ClientError]:
+    """As `list_offsets`, but a partition fails alone, and no leader waits for another."""
+    found: dict[TopicPartition, FoundOffset] = {}
+    failures: dict[TopicPartition, ClientError] = {}
+    by_leader: dict[int, dict[TopicPartition, int]] = {}
+    for place, stamp in asked.items():
+        by_leader.setdefault(cluster.leader(*place), {})[place] = stamp
+
+    async def ask(share: Mapping[TopicPartition, int]) -> None:
+        try:
+            await _ask_until_found(cluster, share, found, deadline, isolation_level)
+        except ClientError as error:
+            failures.update(dict.fromkeys(share, error))
+
+    await asyncio.gather(*map(ask, by_leader.values()))
+    return {place: found.get(place) or failures[place] for place in asked}
+
+
+async def _ask_until_found(
+    cluster: Cluster,
+    asked: Mapping[TopicPartition, int],
+    found: dict[TopicPartition, FoundOffset],
+    deadline: float,
+    isolation_level: int,
+) -> None:
     stale = {place.topic for place in asked} - cluster.topics.keys()
 
     async def attempt() -> None:
@@ -52,7 +84,6 @@ async def list_offsets(
         await ask_leaders(cluster, missing, found, deadline, isolation_level)
 
     await cluster.retry(attempt, deadline)
-    return found
 
 
 async def ask_leaders(

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Final
+from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, error_code
 from minikafka.protocol.messages import (
+    add_raft_voter,
     describe_log_dirs,
     describe_quorum,
+    remove_raft_voter,
     unregister_broker,
     update_features,
 )
@@ -49,7 +52,9 @@ class ClusterAdmin(AdminCalls):
             nodes = [
                 Node(each.broker_id, each.host, each.port, each.rack) for each in answer.brokers
             ]
-            return ClusterDescription(answer.cluster_id, answer.controller_id, nodes)
+            found = ClusterDescription(answer.cluster_id, answer.controller_id, nodes)
+            found.fenced_ids = frozenset(b.broker_id for b in answer.brokers if b.is_fenced)
+            return found
 
         deadline = self._deadline(timeout_ms)
         request = DescribeClusterRequest(include_fenced_brokers=include_fenced)
@@ -115,6 +120,49 @@ class ClusterAdmin(AdminCalls):
         request = describe_quorum.DescribeQuorumRequest(topics=[topic])
         response = describe_quorum.DescribeQuorumResponse
         return await self._ask(request, response, read, self._deadline(timeout_ms))
+
+    async def add_raft_voter(
+        self,
+        node_id: int,
+        directory_id: UUID,
+        listeners: Mapping[str, tuple[str, int]],
+        *,
+        timeout_ms: float | None = None,
+    ) -> None:
+        """Let a controller vote that runs as an observer (KIP-853).
+
+        `listeners` has host and port of its controller listeners, by their names.
+        """
+        deadline = self._deadline(timeout_ms)
+        request = add_raft_voter.AddRaftVoterRequest(
+            cluster_id=None,
+            timeout_ms=self._broker_ms(deadline),
+            voter_id=node_id,
+            voter_directory_id=directory_id,
+            listeners=[
+                add_raft_voter.Listener(name=name, host=host, port=port)
+                for name, (host, port) in listeners.items()
+            ],
+        )
+
+        def read(answer: add_raft_voter.AddRaftVoterResponse) -> None:
+            check(answer.error_code, f"voter {node_id}", answer.error_message)
+
+        await self._ask(request, add_raft_voter.AddRaftVoterResponse, read, deadline)
+
+    async def remove_raft_voter(
+        self, node_id: int, directory_id: UUID, *, timeout_ms: float | None = None
+    ) -> None:
+        """Take a voter out of the quorum (KIP-853); `describe_quorum` has its directory id."""
+        request = remove_raft_voter.RemoveRaftVoterRequest(
+            cluster_id=None, voter_id=node_id, voter_directory_id=directory_id
+        )
+
+        def read(answer: remove_raft_voter.RemoveRaftVoterResponse) -> None:
+            check(answer.error_code, f"voter {node_id}", answer.error_message)
+
+        response = remove_raft_voter.RemoveRaftVoterResponse
+        await self._ask(request, response, read, self._deadline(timeout_ms))
 
     # --- features
 
@@ -188,9 +236,11 @@ def _replica_sizes(
 
 
 def _quorum_replica(state: describe_quorum.ReplicaState) -> QuorumReplica:
-    return QuorumReplica(
+    replica = QuorumReplica(
         state.replica_id,
         state.log_end_offset,
         state.last_fetch_timestamp,
         state.last_caught_up_timestamp,
     )
+    replica.directory_id = state.replica_directory_id
+    return replica

@@ -78,15 +78,19 @@ class GroupAdmin(AdminCalls):
     """Part of `Admin`. Each call raises BrokerError, Timeout."""
 
     async def list_groups(
-        self, *, states: Iterable[str] = (), timeout_ms: float | None = None
+        self,
+        *,
+        states: Iterable[str] = (),
+        node_id: int | None = None,
+        timeout_ms: float | None = None,
     ) -> list[GroupListing]:
-        """The groups of all brokers, of some states only if there are given."""
+        """The groups of all brokers or of one, of some states only if there are given."""
         deadline = self._deadline(timeout_ms)
         cluster = self._cluster
         await cluster.refresh([], cluster.remaining(deadline))
         found: list[GroupListing] = []
         request = ListGroupsRequest(states_filter=list(states))
-        for node in list(cluster.nodes):
+        for node in list(cluster.nodes) if node_id is None else [node_id]:
             found += await self._ask(request, ListGroupsResponse, _listings, deadline, node=node)
         return sorted(found)
 
@@ -168,13 +172,17 @@ class GroupAdmin(AdminCalls):
         group_id: str,
         places: Iterable[tuple[str, int]] | None = None,
         *,
+        require_stable: bool = True,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, int]:
-        """What a group has committed, for all partitions unless some are given."""
+        """What a group has committed, for all partitions unless some are given.
+
+        With `require_stable` it waits for open transactions that commit offsets of the group.
+        """
         deadline = self._deadline(timeout_ms)
         wanted = None if places is None else [TopicPartition(*place) for place in places]
         coordinator = GroupCoordinator(self._cluster, group_id)
-        return await coordinator.committed(wanted, deadline)
+        return await coordinator.committed(wanted, deadline, require_stable=require_stable)
 
     async def group_lag(
         self, group_id: str, *, timeout_ms: float | None = None

@@ -28,8 +28,9 @@ from minikafka_client.admin.types import (
     ProducerDescription,
     Reassignment,
 )
+from minikafka_client.errors import ClientError
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.offsets import FoundOffset, list_offsets
+from minikafka_client.offsets import FoundOffset, list_offsets, try_list_offsets
 
 _PREFERRED, _UNCLEAN = 0, 1
 _NO_ELECTION: Final = (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED)
@@ -70,6 +71,22 @@ class PartitionAdmin(AdminCalls):
         places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
         await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
         return await list_offsets(self._cluster, places, deadline)
+
+    async def try_list_offsets(
+        self,
+        asked: Mapping[TopicPartition, int],
+        *,
+        read_committed: bool = False,
+        timeout_ms: float | None = None,
+    ) -> dict[TopicPartition, FoundOffset | ClientError]:
+        """As `list_offsets`, but a partition that fails has its error, and the others their offset.
+
+        With `read_committed` the end of a log is its last stable offset.
+        """
+        deadline = self._deadline(timeout_ms)
+        places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
+        await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
+        return await try_list_offsets(self._cluster, places, deadline, int(read_committed))
 
     async def elect_leaders(
         self,

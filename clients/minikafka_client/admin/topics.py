@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -174,12 +175,28 @@ class TopicAdmin(AdminCalls):
         self, name: str, *, timeout_ms: float | None = None
     ) -> TopicDescription:
         """A topic and its partitions: leaders, replicas, which of them are in sync."""
+        found = (await self.describe_topics([name], timeout_ms=timeout_ms))[name]
+        if isinstance(found, BrokerError):
+            raise found
+        return found
+
+    async def describe_topics(
+        self, names: Iterable[str] | None = None, *, timeout_ms: float | None = None
+    ) -> dict[str, TopicDescription | BrokerError]:
+        """Some topics, or all with Kafka's own, in one request; of each that fails, its error."""
         deadline = self._deadline(timeout_ms)
-        await self._cluster.refresh([name], self._remaining(deadline))
+        wanted = None if names is None else list(names)
+        await self._cluster.refresh(wanted, self._remaining(deadline))
+        return {
+            name: self._known_topic(name)
+            for name in (sorted(self._cluster.topics) if wanted is None else wanted)
+        }
+
+    def _known_topic(self, name: str) -> TopicDescription | BrokerError:
         info = self._cluster.topics.get(name)
-        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if info is None else info.error_code
-        check(code, name)
-        assert info is not None, "checked"
+        if info is None or info.error_code:
+            code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if info is None else info.error_code
+            return BrokerError(code, name)
         return TopicDescription(info.name, info.topic_id, info.is_internal, dict(info.partitions))
 
     async def create_partitions(

@@ -47,10 +47,11 @@ class TransactionAdmin(AdminCalls):
         producer_ids: Iterable[int] = (),
         running_longer_than_ms: int | None = None,
         id_pattern: str | None = None,
+        node_id: int | None = None,
         timeout_ms: float | None = None,
     ) -> list[TransactionListing]:
-        """The transactional ids of all brokers that pass every filter given; a pattern is one of
-        RE2, for the whole id.
+        """The transactional ids of all brokers, or of one, that pass every filter given; a pattern
+        is one of RE2, for the whole id.
         """
         deadline = self._deadline(timeout_ms)
         cluster = self._cluster
@@ -62,7 +63,7 @@ class TransactionAdmin(AdminCalls):
             transactional_id_pattern=id_pattern,
         )
         found: list[TransactionListing] = []
-        for node in list(cluster.nodes):
+        for node in list(cluster.nodes) if node_id is None else [node_id]:
 
             def read(
                 answer: list_transactions.ListTransactionsResponse, node: int = node

@@ -48,12 +48,19 @@ class TopicDescription(NamedTuple):
     partitions: dict[int, PartitionInfo]
 
 
-class ClusterDescription(NamedTuple):
-    """The cluster; controller_id is a broker that takes requests for the controller."""
-
+class _ClusterFields(NamedTuple):
     cluster_id: str
     controller_id: int
     nodes: list[Node]
+
+
+class ClusterDescription(_ClusterFields):
+    """The cluster; controller_id is a broker that takes requests for the controller.
+
+    `fenced_ids` names those of the nodes that are down. It is not part of the tuple.
+    """
+
+    fenced_ids: frozenset[int] = frozenset()
 
 
 class ResourceType(IntEnum):
@@ -120,13 +127,20 @@ class LogDirDescription(NamedTuple):
     replicas: dict[TopicPartition, ReplicaSize]
 
 
-class QuorumReplica(NamedTuple):
-    """A voter or observer; times in ms since 1970, -1 where unknown."""
-
+class _QuorumReplicaFields(NamedTuple):
     replica_id: int
     log_end_offset: int
     last_fetch_ms: int
     last_caught_up_ms: int
+
+
+class QuorumReplica(_QuorumReplicaFields):
+    """A voter or observer; times in ms since 1970, -1 where unknown.
+
+    `directory_id` (KIP-853; zero where unknown) is not part of the tuple.
+    """
+
+    directory_id: UUID = UUID(int=0)
 
 
 class QuorumDescription(NamedTuple):

@@ -1,6 +1,7 @@
 """The trials of the admin client: one call each, with `timeout_ms` as every call takes it."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
+from uuid import UUID
 
 from long_runs.sdk_trials.world import BRIEFLY, GROUP, PLACE, TOPIC, Call, World, trial
 from minikafka_client import (
@@ -24,6 +25,7 @@ CALLS: dict[str, Ask] = {
     "delete_topic": lambda admin, world, ms: admin.delete_topic(world.fresh("no"), timeout_ms=ms),
     "list_topics": lambda admin, _, ms: admin.list_topics(timeout_ms=ms),
     "describe_topic": lambda admin, _, ms: admin.describe_topic(TOPIC, timeout_ms=ms),
+    "describe_topics": lambda admin, _, ms: admin.describe_topics(timeout_ms=ms),
     "create_partitions": lambda admin, _, ms: admin.create_partitions(TOPIC, 1, timeout_ms=ms),
     "describe_configs": lambda admin, _, ms: admin.describe_configs(
         ResourceType.TOPIC, TOPIC, timeout_ms=ms
@@ -33,6 +35,9 @@ CALLS: dict[str, Ask] = {
     ),
     "delete_records": lambda admin, _, ms: admin.delete_records({PLACE: 1}, timeout_ms=ms),
     "list_offsets": lambda admin, _, ms: admin.list_offsets({PLACE: EARLIEST}, timeout_ms=ms),
+    "try_list_offsets": lambda admin, _, ms: admin.try_list_offsets(
+        {PLACE: EARLIEST}, timeout_ms=ms
+    ),
     "list_groups": lambda admin, _, ms: admin.list_groups(timeout_ms=ms),
     "describe_group": lambda admin, _, ms: admin.describe_group(GROUP, timeout_ms=ms),
     "group_lag": lambda admin, _, ms: admin.group_lag(GROUP, timeout_ms=ms),
@@ -62,6 +67,12 @@ CALLS: dict[str, Ask] = {
     "unregister_broker": lambda admin, _, ms: admin.unregister_broker(77, timeout_ms=ms),
     "describe_log_dirs": lambda admin, _, ms: admin.describe_log_dirs(0, timeout_ms=ms),
     "describe_quorum": lambda admin, _, ms: admin.describe_quorum(timeout_ms=ms),
+    "add_raft_voter": lambda admin, _, ms: admin.add_raft_voter(
+        77, UUID(int=77), {}, timeout_ms=ms
+    ),
+    "remove_raft_voter": lambda admin, _, ms: admin.remove_raft_voter(
+        77, UUID(int=77), timeout_ms=ms
+    ),
     "describe_features": lambda admin, _, ms: admin.describe_features(timeout_ms=ms),
     "update_features": lambda admin, _, ms: admin.update_features(
         {"metadata.version": 32_000}, timeout_ms=ms

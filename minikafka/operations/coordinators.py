@@ -1,0 +1,39 @@
+"""Lists that are put together from all brokers, of which each coordinates a part."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+from minikafka.operations.survey import Survey
+from minikafka.operations.topics import partition_name
+from minikafka_client import ClientError, TopicDescription, TopicPartition
+
+T = TypeVar("T")
+
+OFFSETS_TOPIC: Final = "__consumer_offsets"
+TRANSACTIONS_TOPIC: Final = "__transaction_state"
+
+
+async def ask_coordinators(
+    survey: Survey, topic: str, kept: str, call: Callable[[int, float], Awaitable[list[T]]]
+) -> list[T]:
+    """What all living brokers list, by `call(broker_id, timeout_ms)`, of what `topic` keeps.
+
+    No broker mentions what lies in a partition of that topic without a leader: that is a gap too,
+    for whoever may describe the topic. `kept` is the word for it, such as "groups".
+    """
+    admin, timeout_ms = survey.admin, survey.timeout_ms
+    try:
+        cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
+        described = (await admin.describe_topics([topic], timeout_ms=timeout_ms))[topic]
+    except ClientError as error:
+        survey.miss(kept, error)
+        return []
+    if isinstance(described, TopicDescription):
+        for number, state in described.partitions.items():
+            if state.leader < 0:
+                name = partition_name(TopicPartition(topic, number))
+                survey.miss(name, f"no leader, so its {kept} are missing")
+    lists = await survey.each_broker(sorted(node.node_id for node in cluster.nodes), call)
+    return [each for listed in lists.values() for each in listed]

@@ -1,0 +1,116 @@
+"""Groups: which there are, who is in them, and how far behind they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from minikafka.operations.coordinators import OFFSETS_TOPIC, ask_coordinators
+from minikafka.operations.survey import Survey
+from minikafka.operations.topics import describe_topics, offsets_at
+from minikafka_client import (
+    LATEST,
+    BrokerError,
+    ErrorCode,
+    GroupDescription,
+    GroupListing,
+    TopicPartition,
+)
+
+
+class PartitionProgress(NamedTuple):
+    """A group in one partition; None for what is not there or not known.
+
+    The lag counts the offsets from the committed one to the end, as Kafka's tools do.
+    """
+
+    place: TopicPartition
+    offset: int | None
+    end_offset: int | None
+    lag: int | None
+    member_id: str | None
+
+
+class GroupLag(NamedTuple):
+    """A group, and every partition that it has an offset of or has assigned to a member."""
+
+    group: GroupDescription
+    partitions: list[PartitionProgress]
+    group_type: str
+
+    @property
+    def total_lag(self) -> int:
+        """The sum of the lags that are known."""
+        return sum(each.lag or 0 for each in self.partitions)
+
+
+class _Seen(NamedTuple):
+    """What a group's coordinator says of it."""
+
+    group: GroupDescription
+    group_type: str
+    offsets: Mapping[TopicPartition, int]
+
+    @property
+    def owners(self) -> dict[TopicPartition, str]:
+        return {place: each.member_id for each in self.group.members for place in each.assignment}
+
+
+async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupListing]:
+    """The groups of all coordinators that answer, by name; of some states if those are given."""
+    wanted = list(states)
+    listed = await ask_coordinators(
+        survey,
+        OFFSETS_TOPIC,
+        "groups",
+        lambda node, ms: survey.admin.list_groups(states=wanted, node_id=node, timeout_ms=ms),
+    )
+    return sorted({each.group_id: each for each in listed}.values())  # two list one that moves
+
+
+async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list[GroupLag]:
+    """These groups, or all; one that is named and not there is a gap."""
+    types = {}
+    if names is None:
+        types = {each.group_id: each.group_type for each in await list_groups(survey)}
+
+    async def look(name: str, timeout_ms: float) -> _Seen | None:
+        try:
+            return await _look_at(survey, name, types.get(name, ""), timeout_ms)
+        except BrokerError as error:
+            if name in types and error.code is ErrorCode.GROUP_ID_NOT_FOUND:
+                return None  # deleted since it was listed
+            raise
+
+    answers = await survey.each(types if names is None else names, "group {}".format, look)
+    groups = [seen for seen in answers.values() if seen is not None]
+    places = {place for seen in groups for place in (*seen.offsets, *seen.owners)}
+    ends = await _end_offsets(survey, places)
+    return [GroupLag(seen.group, _progress(seen, ends), seen.group_type) for seen in groups]
+
+
+async def _look_at(survey: Survey, name: str, group_type: str, timeout_ms: float) -> _Seen:
+    admin = survey.admin
+    group = await admin.describe_group(name, timeout_ms=timeout_ms)
+    offsets = await admin.list_group_offsets(name, require_stable=False, timeout_ms=timeout_ms)
+    return _Seen(group, group_type, offsets)
+
+
+async def _end_offsets(survey: Survey, places: set[TopicPartition]) -> dict[TopicPartition, int]:
+    """Of the topics that exist: groups keep offsets of deleted ones for a while."""
+    names = {place.topic for place in places}
+    there = await survey.ask("offsets", lambda _: describe_topics(survey, names, if_exists=True))
+    if not there:
+        return {}
+    found = await offsets_at(survey, sorted(p for p in places if p.topic in there), LATEST)
+    return {place: each.offset for place, each in found.items()}
+
+
+def _progress(seen: _Seen, ends: Mapping[TopicPartition, int]) -> list[PartitionProgress]:
+    owners = seen.owners
+    rows = []
+    for place in sorted({*seen.offsets, *owners}):
+        offset, end = seen.offsets.get(place), ends.get(place)
+        lag = None if offset is None or end is None else max(0, end - offset)
+        rows.append(PartitionProgress(place, offset, end, lag, owners.get(place)))
+    return rows

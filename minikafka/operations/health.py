@@ -1,0 +1,129 @@
+"""Whether all is well: brokers up, partitions led and in sync, voters caught up, disks working."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple
+
+from minikafka.operations.cluster import ClusterOverview, cluster_overview
+from minikafka.operations.sizes import log_dirs
+from minikafka.operations.survey import Survey
+from minikafka.operations.topics import describe_topics, partition_states
+from minikafka_client import (
+    PartitionInfo,
+    QuorumDescription,
+    QuorumReplica,
+    Reassignment,
+    ResourceType,
+    TopicDescription,
+    TopicPartition,
+)
+
+_MIN_ISR: Final = "min.insync.replicas"
+_VOTER_BEHIND_MS: Final = 10_000
+"""Five times the default of `controller.quorum.fetch.timeout.ms`."""
+
+
+class Health(NamedTuple):
+    """A partition without a leader is `offline` and in no other list of partitions.
+
+    `not_preferred` (led by another than the first replica) and `reassigning` are no faults.
+    `failed_log_dirs` has pairs of broker and path.
+    """
+
+    overview: ClusterOverview
+    topics: dict[str, TopicDescription]
+    offline: list[TopicPartition]
+    under_min_isr: list[TopicPartition]
+    under_replicated: list[TopicPartition]
+    not_preferred: list[TopicPartition]
+    reassigning: list[TopicPartition]
+    lagging_voters: list[int]
+    failed_log_dirs: list[tuple[int, str]]
+
+    @property
+    def fenced_brokers(self) -> list[int]:
+        """The brokers that are registered and down."""
+        return [broker.node_id for broker in self.overview.brokers if broker.is_fenced]
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether no fault was seen; the survey's gaps say what was not looked at."""
+        partitions = self.offline or self.under_replicated
+        nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
+        return not partitions and not nodes
+
+
+async def cluster_health(survey: Survey) -> Health:
+    """Look at the whole cluster. ClientError if no broker answers."""
+    topics = await describe_topics(survey)
+    states = dict(partition_states(topics))
+    led = {place: state for place, state in states.items() if state.leader >= 0}
+    short = {place: state for place, state in led.items() if len(state.isr) < len(state.replicas)}
+    min_isrs, directories = await asyncio.gather(
+        _min_isrs(survey, [place.topic for place in short]), log_dirs(survey)
+    )
+    # The controller comes last: without a majority it holds up the connection that asks it.
+    overview = await cluster_overview(survey)
+    moves = {} if overview.controller_id is None else await _moves(survey)
+    wanted = {place: _replication_factor(state, moves.get(place)) for place, state in short.items()}
+    return Health(
+        overview,
+        topics,
+        offline=[place for place in states if place not in led],
+        under_min_isr=[
+            place
+            for place, state in short.items()
+            if len(state.isr) < min(wanted[place], min_isrs.get(place.topic, 1))
+        ],
+        under_replicated=[p for p, state in short.items() if len(state.isr) < wanted[p]],
+        not_preferred=[place for place, state in led.items() if state.leader != state.replicas[0]],
+        reassigning=sorted(moves),
+        lagging_voters=[] if overview.quorum is None else lagging_voters(overview.quorum),
+        failed_log_dirs=[
+            (broker_id, directory.path)
+            for broker_id, of_broker in directories.items()
+            for directory in of_broker
+            if directory.error_code
+        ],
+    )
+
+
+def lagging_voters(quorum: QuorumDescription) -> list[int]:
+    """The voters that have not caught up with this leader, or not for ten seconds."""
+    now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # the leader's clock
+    return sorted(
+        voter.replica_id
+        for voter in quorum.voters
+        if voter.replica_id != quorum.leader_id
+        and (voter.log_end_offset < 0 or now_ms - _last_seen_ms(voter) > _VOTER_BEHIND_MS)
+    )
+
+
+def _last_seen_ms(voter: QuorumReplica) -> int:
+    """Between its first fetches from a new leader a voter has not been seen to catch up yet."""
+    return voter.last_caught_up_ms if voter.last_caught_up_ms >= 0 else voter.last_fetch_ms
+
+
+def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
+    """Replicas that a reassignment is still filling are not missed (KIP-352)."""
+    return len(state.replicas) - (0 if move is None else len(move.adding))
+
+
+async def _moves(survey: Survey) -> Mapping[TopicPartition, Reassignment]:
+    admin = survey.admin
+    moves = await survey.ask(
+        "reassignments", lambda ms: admin.list_partition_reassignments(timeout_ms=ms)
+    )
+    return moves or {}
+
+
+async def _min_isrs(survey: Survey, topics: Iterable[str]) -> dict[str, int]:
+    async def ask(topic: str, timeout_ms: float) -> int:
+        configs = await survey.admin.describe_configs(
+            ResourceType.TOPIC, topic, keys=[_MIN_ISR], timeout_ms=timeout_ms
+        )
+        return int(configs[_MIN_ISR].value or 1)
+
+    return await survey.each(topics, "configs of {}".format, ask)

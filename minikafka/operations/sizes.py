@@ -1,0 +1,57 @@
+"""What fills the disks: the brokers' log directories, and their replicas summed by topic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from minikafka.operations.cluster import list_brokers
+from minikafka.operations.survey import Survey
+from minikafka_client import LogDirDescription
+
+LogDirs = Mapping[int, list[LogDirDescription]]
+
+
+class TopicSize(NamedTuple):
+    """`size_bytes` is of all replicas, `one_copy_bytes` of the largest one of each partition."""
+
+    topic: str
+    size_bytes: int
+    one_copy_bytes: int
+    partitions: int
+    replicas: int
+
+
+async def log_dirs(
+    survey: Survey, broker_ids: Iterable[int] | None = None
+) -> dict[int, list[LogDirDescription]]:
+    """The log directories of these brokers, or of all; one that is down is a gap."""
+    brokers = await survey.ask("brokers", lambda _: list_brokers(survey)) or []
+    fenced = {broker.node_id for broker in brokers if broker.is_fenced}
+    wanted = [broker.node_id for broker in brokers] if broker_ids is None else list(broker_ids)
+    for broker_id in sorted(fenced.intersection(wanted)):
+        survey.miss(f"broker {broker_id}", "is down")
+    return await survey.each_broker(
+        [broker_id for broker_id in wanted if broker_id not in fenced],
+        lambda broker_id, ms: survey.admin.describe_log_dirs(broker_id, timeout_ms=ms),
+    )
+
+
+def topic_sizes(directories: LogDirs) -> list[TopicSize]:
+    """The topics that have replicas in these directories, the largest first."""
+    topics: dict[str, dict[int, list[int]]] = {}
+    for of_broker in directories.values():
+        for directory in of_broker:
+            for (topic, partition), replica in directory.replicas.items():
+                topics.setdefault(topic, {}).setdefault(partition, []).append(replica.size_bytes)
+    sizes = [
+        TopicSize(
+            topic,
+            size_bytes=sum(map(sum, partitions.values())),
+            one_copy_bytes=sum(map(max, partitions.values())),
+            partitions=len(partitions),
+            replicas=sum(map(len, partitions.values())),
+        )
+        for topic, partitions in topics.items()
+    ]
+    return sorted(sizes, key=lambda size: (-size.size_bytes, size.topic))

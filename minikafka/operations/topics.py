@@ -1,0 +1,114 @@
+"""Topics, and the offsets of those of their partitions whose leaders answer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from minikafka.operations.survey import Survey
+from minikafka_client import (
+    LATEST,
+    BrokerError,
+    ClientError,
+    ErrorCode,
+    FoundOffset,
+    PartitionInfo,
+    TopicDescription,
+    TopicPartition,
+)
+
+Topics = Mapping[str, TopicDescription]
+
+
+async def describe_topics(
+    survey: Survey, names: Iterable[str] | None = None, *, if_exists: bool = False
+) -> dict[str, TopicDescription]:
+    """These topics, or all with the internal ones. ClientError if no broker answers.
+
+    A topic that cannot be described is a gap; with `if_exists` not one that is not there.
+    """
+    found = {}
+    described = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
+    for name, topic in described.items():
+        if not isinstance(topic, BrokerError):
+            found[name] = topic
+        elif not (if_exists and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+            survey.miss(name, topic)
+    return found
+
+
+def partitions_of(topics: Topics) -> list[TopicPartition]:
+    """Every partition of these topics."""
+    return [place for place, _ in partition_states(topics)]
+
+
+def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, PartitionInfo]]:
+    """Every partition of these topics, with its leader and replicas."""
+    for name, topic in topics.items():
+        for number, state in topic.partitions.items():
+            yield TopicPartition(name, number), state
+
+
+def partition_name(place: TopicPartition) -> str:
+    """`orders-2`."""
+    return f"{place.topic}-{place.partition}"
+
+
+async def leaders_of(survey: Survey, places: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+    """The leaders that are worth asking; every other partition is a gap."""
+    wanted = list(places)
+    topics = await describe_topics(survey, {place.topic for place in wanted})
+    leaders = {}
+    for place in wanted:
+        if place.topic not in topics:
+            continue
+        state = topics[place.topic].partitions.get(place.partition)
+        if state is None:
+            survey.miss(partition_name(place), "no such partition")
+        elif state.leader < 0:
+            survey.miss(partition_name(place), "no leader")
+        elif state.leader in survey.silent_brokers:
+            survey.miss(partition_name(place), f"its leader {state.leader} does not answer")
+        else:
+            leaders[place] = state.leader
+    return leaders
+
+
+async def offsets_at(
+    survey: Survey,
+    places: Iterable[TopicPartition],
+    timestamp_ms: int,
+    *,
+    read_committed: bool = False,
+) -> dict[TopicPartition, FoundOffset]:
+    """The offsets for a time, or for EARLIEST, LATEST or MAX_TIMESTAMP, as far as they are told."""
+    try:
+        leaders = await leaders_of(survey, places)
+        answers = await survey.admin.try_list_offsets(
+            dict.fromkeys(leaders, timestamp_ms),
+            read_committed=read_committed,
+            timeout_ms=survey.timeout_ms,
+        )
+    except ClientError as error:
+        survey.miss("offsets", error)
+        return {}
+    found = {}
+    for place, answer in answers.items():
+        if isinstance(answer, ClientError):
+            survey.miss(partition_name(place), answer)
+            survey.note_silence(leaders[place], answer)
+        else:
+            found[place] = answer
+    return found
+
+
+async def first_offsets_from(
+    survey: Survey, places: Iterable[TopicPartition], timestamp_ms: int
+) -> dict[TopicPartition, int]:
+    """As `offsets_at`, but with the end of the log where no record is as late as that."""
+    found = await offsets_at(survey, places, timestamp_ms)
+    if too_late := [place for place, each in found.items() if each.offset < 0]:
+        # The end first, then the time again: a record that arrives in between is not passed over.
+        found |= await offsets_at(survey, too_late, LATEST)
+        again = await offsets_at(survey, too_late, timestamp_ms)
+        found |= {place: each for place, each in again.items() if each.offset >= 0}
+    return {place: each.offset for place, each in found.items() if each.offset >= 0}
