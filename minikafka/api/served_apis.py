@@ -74,6 +74,11 @@ SERVED: dict[ApiKey, str] = {
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: "minikafka.api.admin.topic_partitions",
     ApiKey.ADD_RAFT_VOTER: "minikafka.api.admin.quorum",
     ApiKey.REMOVE_RAFT_VOTER: "minikafka.api.admin.quorum",
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE: "minikafka.api.share.state",
+    ApiKey.READ_SHARE_GROUP_STATE: "minikafka.api.share.state",
+    ApiKey.WRITE_SHARE_GROUP_STATE: "minikafka.api.share.state",
+    ApiKey.DELETE_SHARE_GROUP_STATE: "minikafka.api.share.state",
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: "minikafka.api.share.state",
 }
 SERVED_BY_CONTROLLER: dict[ApiKey, str] = {
     **_COMMANDS,

@@ -128,11 +128,11 @@ class BrokerServer:
             **of_node,
         )
         dispatcher = Dispatcher(services, SERVED)
-        coordinators = (services.groups, services.transactions)
+        coordinators = (services.groups, services.transactions, services.share_coordinators)
         for each in coordinators:
             quorum.on_publish(each.publish)
             replicas.on_started.append(partial(_replica_started, each))
-        quorum.on_publish(services.transaction_managers.publish)
+        quorum.on_publish(services.channels.publish)
         quorum.on_publish(services.departed_brokers.publish)
         start_replication(services, lifecycle)
         assignments = AssignmentsManager(
@@ -165,7 +165,8 @@ class BrokerServer:
         if self._services is not None:
             self._services.groups.close()
             self._services.transactions.close()
-            self._services.transaction_managers.close()
+            self._services.share_coordinators.close()
+            self._services.channels.close()
         self._purgatory.expire_all()
         await self.listeners.drain(DRAIN_TIMEOUT_S)
 

@@ -28,6 +28,8 @@ class CoordinatorRecord(NamedTuple):
     key: Message
     value: Message | None
     version: int = 0
+    offset: int = -1
+    """Its place in the log, when it is replayed of a topic that is not compacted."""
 
 
 class Waiter(Protocol):

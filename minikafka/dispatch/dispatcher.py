@@ -59,7 +59,7 @@ class Dispatcher:
         self._apis: dict[int, Api] = {}
         self._throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
-            services.transaction_managers.serve_own_request = self._serve_own_request
+            services.channels.serve_own = self._serve_own_request
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
         """Decode and handle one request frame (without its size prefix).

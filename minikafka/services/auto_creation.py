@@ -23,7 +23,6 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from minikafka.settings.keys.accepted import accepted_settings
 
 if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
@@ -121,14 +120,14 @@ def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:
     if name == SHARE_GROUP_STATE_TOPIC:
         return _topic(
             name,
-            int(_accepted(settings, "share.coordinator.state.topic.num.partitions")),
-            int(_accepted(settings, "share.coordinator.state.topic.replication.factor")),
+            settings.share_coordinator_state_topic_num_partitions,
+            settings.share_coordinator_state_topic_replication_factor,
             {
                 "cleanup.policy": "delete",
                 "compression.type": "producer",
-                "min.insync.replicas": _accepted(settings, "share.coordinator.state.topic.min.isr"),
+                "min.insync.replicas": str(settings.share_coordinator_state_topic_min_isr),
                 "retention.ms": "-1",
-                "segment.bytes": _accepted(settings, "share.coordinator.state.topic.segment.bytes"),
+                "segment.bytes": str(settings.share_coordinator_state_topic_segment_bytes),
             },
         )
     return _topic(name, settings.num_partitions, settings.default_replication_factor, {})
@@ -143,10 +142,3 @@ def _topic(
         replication_factor=replication_factor,
         configs=[CreatableTopicConfig(name=key, value=value) for key, value in configs.items()],
     )
-
-
-def _accepted(settings: BrokerSettings, key: str) -> str:
-    """A key that nothing else reads as long as share groups are not served."""
-    default = accepted_settings()[key].default_text
-    assert default is not None, key
-    return settings.originals.get(key, default)

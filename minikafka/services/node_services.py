@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import random
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from minikafka.coordinators.group_service import group_coordinators
 from minikafka.coordinators.runtime.interfaces import BrokerParts
+from minikafka.coordinators.share_service import ShareCoordinators
 from minikafka.replication.appending import RecordAppender
 from minikafka.replication.reading import PartitionReader
 from minikafka.replication.transaction_verification import TransactionVerification
 from minikafka.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.services.audit_log import AuditLog
 from minikafka.services.auto_creation import AutoTopicCreationManager
+from minikafka.services.broker_channels import BrokerChannels
 from minikafka.services.departed_brokers import DepartedBrokers
 from minikafka.services.producer_ids import ProducerIdManager
 from minikafka.services.transactions.managers import TransactionManagers
@@ -28,6 +31,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
     from minikafka.security.node import NodeSecurity
     from minikafka.services.controller import Controller
+    from minikafka.services.share.managers import ShareManagers
     from minikafka.settings.broker import BrokerSettings
 
 
@@ -125,11 +129,22 @@ class BrokerServices(NodeServices):
             wall_clock=self.wall_clock,
             age_clock=self.age_clock,
         )
+        self.channels = BrokerChannels(
+            self.settings, self.image, self.security.to_brokers, self.scope
+        )
+        self.share_coordinators = ShareCoordinators(self.settings, parts)
         self.groups = group_coordinators(self.settings, self.random, parts)
         self.transaction_managers = TransactionManagers(
-            self.settings, parts, self.scope, self.producer_ids, self.security.to_brokers
+            self.settings, parts, self.producer_ids, self.channels
         )
         self.transactions = self.transaction_managers.coordinators
         self.transaction_verification = TransactionVerification(
             replicas, self.wall_clock, self.transaction_managers.verifier
         )
+
+    @cached_property
+    def share(self) -> ShareManagers:
+        """What serves share groups; a broker that has none never loads it (ADR 16)."""
+        from minikafka.services.share.managers import ShareManagers
+
+        return ShareManagers(self)

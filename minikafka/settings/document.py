@@ -16,6 +16,7 @@ from minikafka.settings.keys.quorum import QuorumSettings
 from minikafka.settings.keys.replication import ReplicationSettings
 from minikafka.settings.keys.sasl import SaslSettings
 from minikafka.settings.keys.server import ServerSettings
+from minikafka.settings.keys.share_coordinator import ShareCoordinatorSettings
 from minikafka.settings.keys.ssl import SslSettings
 from minikafka.settings.keys.transactions import TransactionSettings
 from minikafka.settings.kinds import INT_MAX, LONG_MAX
@@ -82,6 +83,7 @@ _SECTIONS: Final = (
     ("Replication and fetching", ReplicationSettings),
     ("Groups and offsets", GroupSettings),
     ("Producers and transactions", TransactionSettings),
+    ("The share coordinator", ShareCoordinatorSettings),
 )
 _ACCEPTED: Final = (
     ("Security", accepted_security.TABLE),

@@ -1,8 +1,8 @@
-"""FindCoordinator (key 10, v0-6): which broker coordinates a group or a transactional id.
+"""FindCoordinator (key 10, v0-6): who coordinates a group, transaction or share partition.
 
 v1 key types · v4 several keys (KIP-699) · v6 share groups (KIP-932). The coordinator is the leader
-of the partition of `__consumer_offsets` or `__transaction_state` that the key hashes to; the first
-request creates that topic.
+of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the key
+hashes to; the first request creates that topic.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Any
 
 from minikafka.api.discovery.endpoints import endpoint_for
+from minikafka.coordinators.share.state import SharePartitionKey
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles, per_item
 from minikafka.protocol.apis import ApiKey
@@ -74,21 +75,24 @@ def _keys(context: RequestContext, request: FindCoordinatorRequest) -> list[str]
 
 def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
     """Raises KafkaError 15 (none so far), 30, 31, 53, 42 (no key of that type)."""
+    services, hashed = context.services, key
+    coordinators: CoordinatorRuntime[Any]
     if key_type == KeyType.SHARE:
-        if context.version < _SHARE_SINCE or len(key.split(":")) != 3:
+        if context.version < _SHARE_SINCE:
             raise KafkaError(ErrorCode.INVALID_REQUEST)
         context.caller.require(Right.CLUSTER_ACTION)
-        # This version runs no share coordinator.
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-    services = context.services
-    coordinators: CoordinatorRuntime[Any]
-    if key_type == KeyType.TRANSACTION:
+        try:
+            hashed = SharePartitionKey.parse(key).coordinator_key
+        except ValueError as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST) from error
+        coordinators = services.share_coordinators
+    elif key_type == KeyType.TRANSACTION:
         context.caller.require(Right.DESCRIBE_TRANSACTIONAL_ID, key)
         coordinators = services.transactions
     else:
         context.caller.require(Right.DESCRIBE_GROUP, key)
         coordinators = services.groups
-    topic, index = coordinators.topic, coordinators.partition_for(key)
+    topic, index = coordinators.topic, coordinators.partition_for(hashed)
     if index is None:
         services.auto_topic_creation.create_topics([topic], context.client_id)
         raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)

@@ -78,7 +78,7 @@ class CoordinatorContext(Generic[ShardT]):
         self._deleted_topics: dict[str, None] = {}
         self.unavailable: ErrorCode | None = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         self._shard = make_shard()
-        self._loader = CoordinatorLoader(replica.log, self._shard)
+        self._loader = CoordinatorLoader(replica.log, self._shard, config.is_compacted)
         self._late_markers: list[tuple[int, bool]] = []
         self._deferred: CommitQueue[tuple[int, Answer]] = CommitQueue()
         """Responses with their deadlines in loop ms, which ascend like the offsets."""
@@ -222,7 +222,10 @@ class CoordinatorContext(Generic[ShardT]):
                 )
             )
             for records, batch in batches:
-                append(self.replica, batch, read_header(batch), now.wall_ms)
+                appended = append(self.replica, batch, read_header(batch), now.wall_ms)
+                if not self._config.is_compacted:
+                    placed = enumerate(records, appended.base_offset)
+                    records = [record._replace(offset=offset) for offset, record in placed]
                 for record in records:
                     if producer is None:
                         self._shard.replay(record, now.wall_ms)

@@ -16,24 +16,40 @@ from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from minikafka.coordinators.runtime.interfaces import CoordinatorShard
     from minikafka.coordinators.runtime.latest_records import Entry
+    from minikafka.records.batch import BatchHeader
     from minikafka.records.record import Record
 
 logger = logging.getLogger("minikafka.coordinators")
 
 _PIECE_BYTES = 64 << 10
+_REPLAYED_PIECE_BYTES = 16 << 10
 _PIECE_RECORDS = 100
-"""A piece of either kind takes some milliseconds at most."""
+"""A piece of any kind takes some milliseconds at most."""
 
 
 class CoordinatorLoader:
-    """Reads a log up to the end it had when the loading began, then replays the newest records."""
+    """Reads a log up to the end it had when the loading began, then replays the newest records.
 
-    __slots__ = ("_end_offset", "_latest", "_offset", "_remaining", "_shard", "log")
+    Of a topic that is not compacted it replays all, as they are read.
+    """
 
-    def __init__(self, log: Any, shard: CoordinatorShard) -> None:
+    __slots__ = (
+        "_end_offset",
+        "_is_compacted",
+        "_latest",
+        "_offset",
+        "_remaining",
+        "_shard",
+        "log",
+    )
+
+    def __init__(self, log: Any, shard: CoordinatorShard, is_compacted: bool = True) -> None:
         self.log = log
+        self._is_compacted = is_compacted
         self._shard = shard
         self._offset = log.log_start_offset
         self._end_offset = log.log_end_offset
@@ -46,18 +62,20 @@ class CoordinatorLoader:
 
         Raises OSError, CorruptRecordError, ProtocolError (a record that nobody can read).
         """
+        if not self._is_compacted:
+            return self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch)
         if self._remaining is None:
-            if not self._read_piece():
+            if not self._read_piece(_PIECE_BYTES, self._latest.add):
                 return False
             self._remaining = self._latest.take_newest_first()
         return self._replay_piece(self._remaining)
 
-    def _read_piece(self) -> bool:
-        """True when the end is reached."""
+    def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
+        """Hand the next batches to `add`; true when the end is reached."""
         if self._offset >= self._end_offset:
             return True
         found = self.log.read(
-            self._offset, _PIECE_BYTES, max_offset=self._end_offset, min_one_batch=True
+            self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
         )
         if found.region is None:
             # What was left has been compacted away.
@@ -66,7 +84,7 @@ class CoordinatorLoader:
             data = found.region.read(0, found.size)
         finally:
             found.region.release()
-        add, offset = self._latest.add, self._offset
+        offset = self._offset
         for position, header in walk(data):
             next_offset = header.next_offset
             if next_offset > offset:
@@ -94,6 +112,12 @@ class CoordinatorLoader:
                 self._replay(entry)
                 replayed += 1
         return not remaining
+
+    def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
+        for record in () if header.is_control else decode_records(batch):
+            decoded = self._decode(record)
+            if decoded is not None:
+                self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)
 
     def _replay(self, record: Record) -> None:
         decoded = self._decode(record)

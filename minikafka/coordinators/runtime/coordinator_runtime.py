@@ -90,6 +90,11 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._schedule_expiration()
 
     @property
+    def is_open(self) -> bool:
+        """Whether it was started, and the broker does not stop."""
+        return self._is_open
+
+    @property
     def partition_count(self) -> int:
         """Partitions of the topic, 0 until it exists."""
         topic = self._broker.image.topics.get(self.topic)

@@ -136,3 +136,5 @@ class CoordinatorConfig(NamedTuple):
     """Compression of the records."""
     expiration_interval_ms: int
     """How often `remove_expired` is called."""
+    is_compacted: bool = True
+    """If not, every record is replayed, and with its offset: the shard says what is still needed."""

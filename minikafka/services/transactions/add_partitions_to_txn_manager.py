@@ -25,12 +25,12 @@ from minikafka.replication.transaction_verifier import (
     TopicPartition,
     TransactionSupportedOperation,
 )
-from minikafka.services.transactions.broker_channels import BatchedRequests
+from minikafka.services.broker_channels import BatchedRequests
 
 if TYPE_CHECKING:
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.coordinators.runtime.interfaces import BrokerParts
-    from minikafka.services.transactions.broker_channels import BrokerChannels
+    from minikafka.services.broker_channels import BrokerChannels
     from minikafka.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.api")

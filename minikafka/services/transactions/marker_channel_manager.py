@@ -19,7 +19,7 @@ from minikafka.protocol.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from minikafka.services.transactions.broker_channels import BatchedRequests
+from minikafka.services.broker_channels import BatchedRequests
 
 if TYPE_CHECKING:
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
     from minikafka.coordinators.transaction.state import MarkersToWrite
     from minikafka.coordinators.transaction.transaction import TopicPartition
-    from minikafka.services.transactions.broker_channels import BrokerChannels
+    from minikafka.services.broker_channels import BrokerChannels
 
 logger = logging.getLogger("minikafka.api")
 

@@ -92,24 +92,6 @@ share.coordinator.cached.buffer.max.bytes: int = 1048588, 524288.., cluster-wide
     The largest write buffer that the share coordinator keeps for another use.
 share.coordinator.load.buffer.size: int = 5242880, 1..
     Bytes that are read at a time while share states are loaded.
-share.coordinator.write.timeout.ms: int = 5000, 1..
-    How long a write of share state may wait for the replicas.
-share.coordinator.snapshot.update.records.per.snapshot: int = 500, 0..500
-    Updates of a share state between two whole copies of it.
-share.coordinator.state.topic.num.partitions: int = 50, 1..
-    Partitions of __share_group_state, fixed when that topic is created.
-share.coordinator.state.topic.replication.factor: short = 3, 1..
-    Replicas of __share_group_state; it is not created before there are so many brokers.
-share.coordinator.state.topic.min.isr: short = 2, 1..
-    min.insync.replicas of __share_group_state.
-share.coordinator.state.topic.segment.bytes: int = 104857600, 1..
-    Segment size of __share_group_state.
-share.coordinator.state.topic.compression.codec: int = 0, 0..4
-    Codec of __share_group_state by number.
-share.coordinator.cold.partition.snapshot.interval.ms: int = 300000, 1.., internal
-    How often share states that do not change are written anew.
-share.coordinator.state.topic.prune.interval.ms: int = 300000, 1.., internal
-    How often the start of __share_group_state is cut off.
 group.consumer.regex.refresh.interval.ms: int = 600000, 10000.., internal
     How often regular expressions of subscriptions are resolved anew. Here they are within about ten
     seconds of a change of topics or ACLs.

@@ -10,6 +10,7 @@ from minikafka.settings.keys.quorum import QuorumSettings
 from minikafka.settings.keys.replication import ReplicationSettings
 from minikafka.settings.keys.sasl import SaslSettings
 from minikafka.settings.keys.server import ServerSettings
+from minikafka.settings.keys.share_coordinator import ShareCoordinatorSettings
 from minikafka.settings.keys.ssl import SslSettings
 from minikafka.settings.keys.transactions import TransactionSettings
 
@@ -24,6 +25,7 @@ class NodeSettings(
     ReplicationSettings,
     GroupSettings,
     TransactionSettings,
+    ShareCoordinatorSettings,
     AuthorizerSettings,
 ):
     """One attribute per key, dots as underscores."""

@@ -4,7 +4,7 @@ What is for this broker itself goes to the handler, without a connection and in 
 loop. To every other broker there is one connection, opened with the first request and closed when
 that broker registers anew or is fenced: a machine that has lost its power closes none.
 
-`BatchedRequests` sends what many transactions want of one broker in one request.
+`BatchedRequests` sends what many transactions or share partitions want of one broker in one request.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from minikafka.protocol.types import Message
 
 if TYPE_CHECKING:
     from minikafka.channel.channel import Channel
+    from minikafka.metadata.delta import MetadataDelta
     from minikafka.metadata.image import MetadataImage
     from minikafka.runtime.tasks import Scope
     from minikafka.security.channel_builder import ChannelBuilder
@@ -35,7 +36,12 @@ ServeOwn = Callable[[Message, OnResponse], None]
 
 
 class BrokerChannels:
-    """Owns the connections, by broker id."""
+    """Owns the connections, by broker id.
+
+    The broker's dispatcher sets `serve_own`, before any coordinator is loaded.
+    """
+
+    serve_own: ServeOwn
 
     def __init__(
         self,
@@ -43,13 +49,11 @@ class BrokerChannels:
         image: MetadataImage,
         builder: ChannelBuilder,
         scope: Scope,
-        serve_own: ServeOwn,
     ) -> None:
         self._settings = settings
         self._image = image
         self._builder = builder
         self._scope = scope
-        self._serve_own = serve_own
         self._connections: dict[int, _Connection] = {}
 
     def is_own(self, broker_id: int) -> bool:
@@ -59,7 +63,7 @@ class BrokerChannels:
     def send(self, broker_id: int, request: Message, on_response: OnResponse) -> None:
         """Have `on_response` called exactly once, perhaps before this returns."""
         if self.is_own(broker_id):
-            self._serve_own(request, on_response)
+            self.serve_own(request, on_response)
             return
         connection = self._connections.get(broker_id)
         if connection is None:
@@ -68,9 +72,9 @@ class BrokerChannels:
         name = f"ask broker {broker_id}"
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
 
-    def brokers_changed(self) -> None:
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Close what leads to a process that is gone."""
-        for connection in self._connections.values():
+        for connection in self._connections.values() if delta.changed_brokers else ():
             connection.close_if_gone()
 
     def close(self) -> None:
@@ -94,7 +98,8 @@ class BatchedRequests(Generic[T]):
     """What waits for each broker: while it has one request, the others become the next.
 
     Responses name what they are about by a key; so two items with the same `key_of` go in two
-    requests. `on_response` gets the broker's id, the items and the response, or a ChannelError.
+    requests, and so do two whose `kind_of` differs. `on_response` gets the broker's id, the items
+    and the response, or a ChannelError.
     """
 
     def __init__(
@@ -103,8 +108,10 @@ class BatchedRequests(Generic[T]):
         key_of: Callable[[T], object],
         request_of: Callable[[list[T]], Message],
         on_response: Callable[[int, list[T], Any], None],
+        kind_of: Callable[[T], object] = lambda item: None,
     ) -> None:
         self._channels = channels
+        self._kind_of = kind_of
         self._key_of = key_of
         self._request_of = request_of
         self._on_response = on_response
@@ -121,8 +128,11 @@ class BatchedRequests(Generic[T]):
         if not waiting or broker_id in self._busy:
             return
         sent: dict[object, T] = {}
+        kind = self._kind_of(waiting[0])
         self._waiting[broker_id] = [
-            each for each in waiting if sent.setdefault(self._key_of(each), each) is not each
+            each
+            for each in waiting
+            if self._kind_of(each) != kind or sent.setdefault(self._key_of(each), each) is not each
         ]
         items = list(sent.values())
         if not self._channels.is_own(broker_id):  # which may take any number at a time

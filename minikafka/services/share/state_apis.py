@@ -1,0 +1,85 @@
+"""The five APIs of the share coordinator have one shape: a group, its topics, their partitions."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.messages import delete_share_group_state as delete
+from minikafka.protocol.messages import initialize_share_group_state as initialize
+from minikafka.protocol.messages import read_share_group_state as read
+from minikafka.protocol.messages import read_share_group_state_summary as summary
+from minikafka.protocol.messages import write_share_group_state as write
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from minikafka.protocol.errors import KafkaError
+    from minikafka.protocol.types import Message
+
+
+class StateApi(NamedTuple):
+    """The classes of one API's request and its topics; of its response, topics and partitions."""
+
+    request: Callable[..., Message]
+    topic: Callable[..., Any]
+    response: Callable[..., Message]
+    topic_result: Callable[..., Any]
+    result: Callable[..., Any]
+
+    def failed(self, partition: int, error: KafkaError) -> Any:
+        """The result of a partition that is refused."""
+        code = int(error.code)
+        return self.result(partition=partition, error_code=code, error_message=error.message)
+
+    def response_to(self, request: Any, results: Iterable[Any]) -> Message:
+        """The response, of one result for each partition of `request` in its order."""
+        rest = iter(results)
+        return self.response(
+            results=[
+                self.topic_result(
+                    topic_id=topic.topic_id, partitions=list(islice(rest, len(topic.partitions)))
+                )
+                for topic in request.topics
+            ]
+        )
+
+
+STATE_APIS: Final = {
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE: StateApi(
+        initialize.InitializeShareGroupStateRequest,
+        initialize.InitializeStateData,
+        initialize.InitializeShareGroupStateResponse,
+        initialize.InitializeStateResult,
+        initialize.PartitionResult,
+    ),
+    ApiKey.READ_SHARE_GROUP_STATE: StateApi(
+        read.ReadShareGroupStateRequest,
+        read.ReadStateData,
+        read.ReadShareGroupStateResponse,
+        read.ReadStateResult,
+        read.PartitionResult,
+    ),
+    ApiKey.WRITE_SHARE_GROUP_STATE: StateApi(
+        write.WriteShareGroupStateRequest,
+        write.WriteStateData,
+        write.WriteShareGroupStateResponse,
+        write.WriteStateResult,
+        write.PartitionResult,
+    ),
+    ApiKey.DELETE_SHARE_GROUP_STATE: StateApi(
+        delete.DeleteShareGroupStateRequest,
+        delete.DeleteStateData,
+        delete.DeleteShareGroupStateResponse,
+        delete.DeleteStateResult,
+        delete.PartitionResult,
+    ),
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: StateApi(
+        summary.ReadShareGroupStateSummaryRequest,
+        summary.ReadStateSummaryData,
+        summary.ReadShareGroupStateSummaryResponse,
+        summary.ReadStateSummaryResult,
+        summary.PartitionResult,
+    ),
+}
