@@ -90,6 +90,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/broker/process.py", rules.imports, "uvloop", _OPTIONAL),
     ("minikafka/broker/process.py", rules.supervised, ".create_task", "the start itself: awaited"),
     ("minikafka/coordinators/group_service.py", rules.imports, "Shard", "with the first group"),
+    ("minikafka/coordinators/share_service.py", rules.imports, "Shard", "with the first queue"),
+    ("minikafka/services/node_services.py", rules.imports, "Share", "with the first queue"),
     ("minikafka/protocol/apis.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/catalogue.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/*_records.py", rules.imports, "import_module", _BY_NAME),

@@ -4,7 +4,7 @@ What is for this broker itself goes to the handler, without a connection and in 
 loop. To every other broker there is one connection, opened with the first request and closed when
 that broker registers anew or is fenced: a machine that has lost its power closes none.
 
-`BatchedRequests` sends what many transactions or share partitions want of one broker in one request.
+`BatchedRequests` sends what many transactions or queues want of one broker in one request.
 """
 
 from __future__ import annotations

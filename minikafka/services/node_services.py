@@ -120,7 +120,7 @@ class BrokerServices(NodeServices):
             self.settings, self.controller, self.scope
         )
         self.departed_brokers = DepartedBrokers(self.settings, self.image, self.scope)
-        parts = BrokerParts(
+        parts = self._parts = BrokerParts(
             image=self.image,
             replicas=replicas,
             appender=self.appender,
@@ -147,4 +147,10 @@ class BrokerServices(NodeServices):
         """What serves share groups; a broker that has none never loads it (ADR 16)."""
         from minikafka.services.share.managers import ShareManagers
 
-        return ShareManagers(self)
+        return ShareManagers(
+            self._parts,
+            self.share_coordinators,
+            self.channels,
+            self.auto_topic_creation,
+            self.random,
+        )

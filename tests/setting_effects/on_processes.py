@@ -13,6 +13,7 @@ from setting_effects import (
     housekeeping,
     logs,
     replicas,
+    share_coordinator,
     topic_defaults,
 )
 from setting_effects.probe import Trial, probes_of
@@ -29,6 +30,7 @@ CLUSTERS = {
         coordinators.classic_groups,
         coordinators.committed_offsets,
         coordinators.transactions_time_out_and_expire,
+        share_coordinator.share_state_log,
     ],
     "logs": [
         logs.requests_about_topics,
@@ -46,6 +48,7 @@ CLUSTERS = {
         logs.hours,
         coordinators.internal_topics,
         coordinators.writes_of_coordinators_time_out,
+        share_coordinator.share_state_topic,
         replicas.leaders_are_balanced,
     ],
     "lag": [

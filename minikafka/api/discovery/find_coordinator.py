@@ -1,8 +1,8 @@
 """FindCoordinator (key 10, v0-6): who coordinates a group, transaction or share partition.
 
 v1 key types · v4 several keys (KIP-699) · v6 share groups (KIP-932). The coordinator is the leader
-of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the key
-hashes to; the first request creates that topic.
+of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the
+key hashes to; the first request creates that topic.
 """
 
 from __future__ import annotations

@@ -137,4 +137,4 @@ class CoordinatorConfig(NamedTuple):
     expiration_interval_ms: int
     """How often `remove_expired` is called."""
     is_compacted: bool = True
-    """If not, every record is replayed, and with its offset: the shard says what is still needed."""
+    """If not, every record is replayed, and with its offset: the shard says what it needs."""

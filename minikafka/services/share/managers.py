@@ -7,11 +7,23 @@ from typing import TYPE_CHECKING
 from minikafka.services.share.persister import Persister
 
 if TYPE_CHECKING:
-    from minikafka.services.node_services import BrokerServices
+    from random import Random
+
+    from minikafka.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.coordinators.share_service import ShareCoordinators
+    from minikafka.services.auto_creation import AutoTopicCreationManager
+    from minikafka.services.broker_channels import BrokerChannels
 
 
 class ShareManagers:
     """Owns the `persister`."""
 
-    def __init__(self, services: BrokerServices) -> None:
-        self.persister = Persister(services)
+    def __init__(
+        self,
+        broker: BrokerParts,
+        coordinators: ShareCoordinators,
+        channels: BrokerChannels,
+        auto_creation: AutoTopicCreationManager,
+        random: Random,
+    ) -> None:
+        self.persister = Persister(broker, coordinators, channels, auto_creation, random)

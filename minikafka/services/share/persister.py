@@ -25,11 +25,15 @@ from minikafka.services.broker_channels import BatchedRequests
 from minikafka.services.share.state_apis import STATE_APIS
 
 if TYPE_CHECKING:
+    from random import Random
     from uuid import UUID
 
+    from minikafka.coordinators.runtime.interfaces import BrokerParts
     from minikafka.coordinators.share.state import SharePartitionKey
+    from minikafka.coordinators.share_service import ShareCoordinators
     from minikafka.protocol.types import Message
-    from minikafka.services.node_services import BrokerServices
+    from minikafka.services.auto_creation import AutoTopicCreationManager
+    from minikafka.services.broker_channels import BrokerChannels
 
 COORDINATOR_AWAY: Final = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -55,10 +59,21 @@ class Persister:
     partition. Its error code is one of `COORDINATOR_AWAY` if none has answered for ten seconds.
     """
 
-    def __init__(self, services: BrokerServices) -> None:
-        self._services = services
+    def __init__(
+        self,
+        broker: BrokerParts,
+        coordinators: ShareCoordinators,
+        channels: BrokerChannels,
+        auto_creation: AutoTopicCreationManager,
+        random: Random,
+    ) -> None:
+        self._image = broker.image
+        self._loop = broker.loop
+        self._coordinators = coordinators
+        self._auto_creation = auto_creation
+        self._random = random
         self._requests: BatchedRequests[_Call] = BatchedRequests(
-            services.channels,
+            channels,
             attrgetter("key"),
             _request,
             self._take_response,
@@ -114,17 +129,14 @@ class Persister:
     def _call(
         self, api_key: ApiKey, key: SharePartitionKey, data: Any, done: Callable[[Any], None]
     ) -> None:
-        self._send(_Call(api_key, key, data, done, self._services.loop.time() + _RETRY_FOR_S))
+        self._send(_Call(api_key, key, data, done, self._loop.time() + _RETRY_FOR_S))
 
     def _send(self, call: _Call) -> None:
-        services = self._services
-        topic = services.share_coordinators.topic
-        index = services.share_coordinators.partition_for(call.key.coordinator_key)
+        topic = self._coordinators.topic
+        index = self._coordinators.partition_for(call.key.coordinator_key)
         if index is None:
-            services.auto_topic_creation.create_topics([topic], None)
-        leader = (
-            NO_LEADER if index is None else services.image.topics[topic].partitions[index].leader
-        )
+            self._auto_creation.create_topics([topic], None)
+        leader = NO_LEADER if index is None else self._image.topics[topic].partitions[index].leader
         if leader == NO_LEADER:
             self._take_result(call, None)
         else:
@@ -141,30 +153,29 @@ class Persister:
 
     def _take_result(self, call: _Call, result: Any) -> None:
         """`result` is None if no coordinator has answered."""
-        services = self._services
         if result is None:
             error = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             result = STATE_APIS[call.api_key].failed(call.key.partition, error)
         if (
             result.error_code
             and self._may_pass(call.key, result.error_code)
-            and services.loop.time() < call.give_up_at
-            and services.share_coordinators.is_open
+            and self._loop.time() < call.give_up_at
+            and self._coordinators.is_open
         ):
-            call.backoff = call.backoff or Backoff(services.random, *_BACKOFF_MS)
-            services.loop.call_later(call.backoff.next_delay_s(), self._retry, call, result)
+            call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
+            self._loop.call_later(call.backoff.next_delay_s(), self._retry, call, result)
         else:
             call.done(result)
 
     def _retry(self, call: _Call, last_result: Any) -> None:
-        if self._services.share_coordinators.is_open:
+        if self._coordinators.is_open:
             self._send(call)
         else:
             call.done(last_result)
 
     def _may_pass(self, key: SharePartitionKey, code: int) -> bool:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.
-            topic = self._services.image.topics_by_id.get(key.topic_id)
+            topic = self._image.topics_by_id.get(key.topic_id)
             return topic is not None and key.partition in topic.partitions
         return code in COORDINATOR_AWAY
 
