@@ -49,6 +49,7 @@ _LAZY_NAMES: Final = {
         "Admin GroupDescription GroupListing MemberDescription PartitionLag "
         "TransactionDescription TransactionListing ClusterDescription ConfigEntry "
         "ConfigOperation ConfigSource CreatedTopic FeatureLevels LogDirDescription NewTopic "
+        "LogMark StoredBatch "
         "ProducerDescription QuorumDescription QuorumReplica Reassignment ReplicaSize "
         "ResourceType TopicDescription "
         "ShareGroupDescription ShareMemberDescription ShareOffset "
@@ -83,6 +84,7 @@ if TYPE_CHECKING:
         GroupDescription,
         GroupListing,
         LogDirDescription,
+        LogMark,
         MemberDescription,
         NewTopic,
         PartitionLag,
@@ -97,6 +99,7 @@ if TYPE_CHECKING:
         ShareGroupDescription,
         ShareMemberDescription,
         ShareOffset,
+        StoredBatch,
         StreamsGroupDescription,
         StreamsMemberDescription,
         Subtopology,
@@ -178,6 +181,7 @@ __all__ = [
     "HeadersLike",
     "Health",
     "LogDirDescription",
+    "LogMark",
     "MemberDescription",
     "NewTopic",
     "Node",
@@ -210,6 +214,7 @@ __all__ = [
     "ShareMemberDescription",
     "ShareOffset",
     "Stall",
+    "StoredBatch",
     "StreamsGroupDescription",
     "StreamsMemberDescription",
     "Subscription",

@@ -15,6 +15,8 @@ from minikafka_client.admin.groups import (
     MemberDescription,
     PartitionLag,
 )
+from minikafka_client.admin.logs import StoredBatch
+from minikafka_client.admin.replicas import LogMark
 from minikafka_client.admin.share_groups import (
     ShareGroupDescription,
     ShareMemberDescription,
@@ -60,6 +62,7 @@ __all__ = [
     "GroupDescription",
     "GroupListing",
     "LogDirDescription",
+    "LogMark",
     "MemberDescription",
     "NewTopic",
     "PartitionLag",
@@ -74,6 +77,7 @@ __all__ = [
     "ShareGroupDescription",
     "ShareMemberDescription",
     "ShareOffset",
+    "StoredBatch",
     "StreamsGroupDescription",
     "StreamsMemberDescription",
     "Subtopology",

@@ -17,7 +17,10 @@ from minikafka_client.admin.acls import AclAdmin
 from minikafka_client.admin.cluster import ClusterAdmin
 from minikafka_client.admin.configs import ConfigAdmin
 from minikafka_client.admin.groups import GroupAdmin
+from minikafka_client.admin.logs import LogAdmin
+from minikafka_client.admin.many_groups import ManyGroupsAdmin
 from minikafka_client.admin.partitions import PartitionAdmin
+from minikafka_client.admin.replicas import ReplicaAdmin
 from minikafka_client.admin.share_groups import ShareGroupAdmin
 from minikafka_client.admin.streams_groups import StreamsGroupAdmin
 from minikafka_client.admin.topics import TopicAdmin
@@ -32,8 +35,11 @@ from minikafka_client.options import accepts_aliases
 class Admin(
     TopicAdmin,
     PartitionAdmin,
+    ReplicaAdmin,
+    LogAdmin,
     ConfigAdmin,
     GroupAdmin,
+    ManyGroupsAdmin,
     ShareGroupAdmin,
     StreamsGroupAdmin,
     TransactionAdmin,

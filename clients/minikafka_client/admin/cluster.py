@@ -43,9 +43,16 @@ class ClusterAdmin(AdminCalls):
     """Part of `Admin`. Each call raises BrokerError, Timeout."""
 
     async def describe_cluster(
-        self, *, include_fenced: bool = False, timeout_ms: float | None = None
+        self,
+        *,
+        include_fenced: bool = False,
+        node_id: int | None = None,
+        timeout_ms: float | None = None,
     ) -> ClusterDescription:
-        """The cluster's id and its brokers, with `include_fenced` those that are down as well."""
+        """The cluster's id and its brokers, with `include_fenced` those that are down as well.
+
+        Any broker tells them, or `node_id`.
+        """
 
         def read(answer: DescribeClusterResponse) -> ClusterDescription:
             check(answer.error_code, "cluster", answer.error_message)
@@ -59,12 +66,14 @@ class ClusterAdmin(AdminCalls):
         deadline = self._deadline(timeout_ms)
         request = DescribeClusterRequest(include_fenced_brokers=include_fenced)
         try:
-            return await self._ask(request, DescribeClusterResponse, read, deadline)
+            return await self._ask(request, DescribeClusterResponse, read, deadline, node=node_id)
         except BrokerError as error:
             if include_fenced or error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise
         # Before Kafka 2.8 (KIP-700).
-        return await self._ask(MetadataRequest(), MetadataResponse, _described, deadline)
+        return await self._ask(
+            MetadataRequest(), MetadataResponse, _described, deadline, node=node_id
+        )
 
     async def unregister_broker(self, node_id: int, *, timeout_ms: float | None = None) -> None:
         """Let the cluster forget a broker that is gone for good."""
@@ -98,8 +107,10 @@ class ClusterAdmin(AdminCalls):
         response = describe_log_dirs.DescribeLogDirsResponse
         return await self._ask(request, response, read, self._deadline(timeout_ms), node=node_id)
 
-    async def describe_quorum(self, *, timeout_ms: float | None = None) -> QuorumDescription:
-        """The leader, voters and observers of the metadata log."""
+    async def describe_quorum(
+        self, *, node_id: int | None = None, timeout_ms: float | None = None
+    ) -> QuorumDescription:
+        """The leader, voters and observers of the metadata log, through any broker or `node_id`."""
 
         def read(answer: describe_quorum.DescribeQuorumResponse) -> QuorumDescription:
             check(answer.error_code, "quorum", answer.error_message)
@@ -119,7 +130,7 @@ class ClusterAdmin(AdminCalls):
         )
         request = describe_quorum.DescribeQuorumRequest(topics=[topic])
         response = describe_quorum.DescribeQuorumResponse
-        return await self._ask(request, response, read, self._deadline(timeout_ms))
+        return await self._ask(request, response, read, self._deadline(timeout_ms), node=node_id)
 
     async def add_raft_voter(
         self,

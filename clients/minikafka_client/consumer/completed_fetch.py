@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
-from minikafka.protocol.messages.fetch import AbortedTransaction, PartitionData
-from minikafka.records.batch import BatchHeader, has_valid_crc, walk
-from minikafka.records.control import decode_end_transaction
+from minikafka.protocol.messages.fetch import PartitionData
+from minikafka.records.batch import has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.records.record import decode_records
+from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.errors import CorruptData
 from minikafka_client.fetched import FetchedBatch
@@ -29,7 +26,7 @@ def buffer_records(
     assert isinstance(view, memoryview), "decoded records are a view of the response"
     aborted = None
     if read_committed and data.aborted_transactions:
-        aborted = _AbortedTransactions(data.aborted_transactions)
+        aborted = AbortedTransactions(data.aborted_transactions)
     count = 0
     try:
         for at, header in walk(view):
@@ -52,28 +49,3 @@ def buffer_records(
     except CorruptRecordError as error:
         state.error = CorruptData(f"{state.place.topic}-{state.place.partition}: {error}")
     return count
-
-
-class _AbortedTransactions:
-    """Follows the aborted transactions of a response through its batches (KIP-98)."""
-
-    def __init__(self, listed: Iterable[AbortedTransaction]) -> None:
-        self._ahead = sorted(
-            ((each.first_offset, each.producer_id) for each in listed), reverse=True
-        )
-        self._open: set[int] = set()
-
-    def covers(self, header: BatchHeader, batch: memoryview) -> bool:
-        """Whether the batch belongs to an aborted transaction. Must see every batch, in order."""
-        while self._ahead and self._ahead[-1][0] <= header.last_offset:
-            self._open.add(self._ahead.pop()[1])
-        if not header.is_transactional or header.producer_id not in self._open:
-            return False
-        if header.is_control and _is_abort_marker(batch):
-            self._open.remove(header.producer_id)
-        return True
-
-
-def _is_abort_marker(batch: memoryview) -> bool:
-    markers = [decode_end_transaction(each.key, each.value) for each in decode_records(batch)]
-    return any(marker is not None and not marker.committed for marker in markers)

@@ -13,7 +13,7 @@ from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.escapes import unescape
-from minikafka.cli.notation.json_records import Line
+from minikafka.records.json_records import Line
 from minikafka_client import ConsumerRecord
 
 Format = Callable[[ConsumerRecord], bytes]

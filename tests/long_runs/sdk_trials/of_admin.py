@@ -38,6 +38,14 @@ CALLS: dict[str, Ask] = {
     "try_list_offsets": lambda admin, _, ms: admin.try_list_offsets(
         {PLACE: EARLIEST}, timeout_ms=ms
     ),
+    "describe_topics_at": lambda admin, _, ms: admin.describe_topics_at(0, timeout_ms=ms),
+    "list_replica_offsets": lambda admin, _, ms: admin.list_replica_offsets(
+        0, [PLACE], timeout_ms=ms
+    ),
+    "read_batches": lambda admin, _, ms: admin.read_batches(PLACE, 1, timeout_ms=ms),
+    "list_offsets_of_groups": lambda admin, _, ms: admin.list_offsets_of_groups(
+        [GROUP], timeout_ms=ms
+    ),
     "list_groups": lambda admin, _, ms: admin.list_groups(timeout_ms=ms),
     "describe_group": lambda admin, _, ms: admin.describe_group(GROUP, timeout_ms=ms),
     "group_lag": lambda admin, _, ms: admin.group_lag(GROUP, timeout_ms=ms),

@@ -19,11 +19,11 @@ from minikafka.cli.connecting.client_security import SECURITY_ARGUMENTS
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import OK, UsageError
 from minikafka.cli.notation.escapes import unescape
-from minikafka.cli.notation.json_records import record_json
 from minikafka.cli.notation.record_format import NULL, compile_format
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.reader import until_reader_goes
 from minikafka.protocol.errors import ErrorCode
+from minikafka.records.json_records import record_json
 from minikafka_client import (
     Admin,
     BrokerError,

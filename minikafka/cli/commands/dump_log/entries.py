@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any, NamedTuple, Protocol
 
-from minikafka.cli.notation.json_records import bytes_fields
 from minikafka.records.batch import CREATE_TIME, BatchHeader, next_sequence
 from minikafka.records.compression import Codec
+from minikafka.records.json_records import bytes_fields
 from minikafka.records.record import Record
 
 Json = dict[str, Any]

@@ -13,10 +13,10 @@ from minikafka.cli.connecting.client_configs import PRODUCER, Arguments, configu
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
-from minikafka.cli.notation.json_records import Line, parse_record
 from minikafka.cli.notation.record_format import compile_input, parse_header
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
+from minikafka.records.json_records import Line, parse_record
 from minikafka_client import BufferFull, ClientError, Producer
 
 Parse = Callable[[bytes], Line]

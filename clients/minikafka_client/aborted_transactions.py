@@ -1,0 +1,33 @@
+"""Which batches of a fetch belong to aborted transactions."""
+
+from collections.abc import Iterable
+
+from minikafka.protocol.messages.fetch import AbortedTransaction
+from minikafka.records.batch import BatchHeader
+from minikafka.records.control import decode_end_transaction
+from minikafka.records.record import decode_records
+
+
+class AbortedTransactions:
+    """Follows the aborted transactions of a response through its batches (KIP-98)."""
+
+    def __init__(self, listed: Iterable[AbortedTransaction]) -> None:
+        self._ahead = sorted(
+            ((each.first_offset, each.producer_id) for each in listed), reverse=True
+        )
+        self._open: set[int] = set()
+
+    def covers(self, header: BatchHeader, batch: memoryview) -> bool:
+        """Whether the batch belongs to an aborted transaction. Must see every batch, in order."""
+        while self._ahead and self._ahead[-1][0] <= header.last_offset:
+            self._open.add(self._ahead.pop()[1])
+        if not header.is_transactional or header.producer_id not in self._open:
+            return False
+        if header.is_control and _is_abort_marker(batch):
+            self._open.remove(header.producer_id)
+        return True
+
+
+def _is_abort_marker(batch: memoryview) -> bool:
+    markers = [decode_end_transaction(each.key, each.value) for each in decode_records(batch)]
+    return any(marker is not None and not marker.committed for marker in markers)

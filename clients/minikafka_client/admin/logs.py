@@ -1,0 +1,118 @@
+"""A partition's log as it is stored, for the admin client: with markers and aborted records."""
+
+from typing import Final, Literal, NamedTuple
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    PartitionData,
+)
+from minikafka.records.batch import BatchHeader, has_valid_crc, walk
+from minikafka.records.errors import CorruptRecordError
+from minikafka_client.aborted_transactions import AbortedTransactions
+from minikafka_client.admin.calls import AdminCalls, check
+from minikafka_client.errors import BrokerError, ClientError, CorruptData, Timeout
+from minikafka_client.fetched import TopicPartition
+
+_BY_NAME: Final = 12
+"""The last version of Fetch that names its topics."""
+
+BatchKind = Literal["record", "aborted", "undecided", "marker"]
+
+
+class StoredBatch(NamedTuple):
+    """A whole record batch; `minikafka.records.record.decode_records(data)` opens it.
+
+    `undecided` is a transaction's batch from the last stable offset on, where brokers do not tell
+    what was aborted.
+    """
+
+    header: BatchHeader
+    data: memoryview
+    kind: BatchKind
+
+
+class LogAdmin(AdminCalls):
+    """Part of `Admin`."""
+
+    async def read_batches(
+        self,
+        place: tuple[str, int],
+        offset: int,
+        *,
+        max_bytes: int = 1 << 20,
+        timeout_ms: float | None = None,
+    ) -> list[StoredBatch]:
+        """The batch with this offset, or the next after a hole, and what follows in `max_bytes`.
+
+        It never waits for records: at the high watermark there are none. Raises BrokerError (also
+        OFFSET_OUT_OF_RANGE), CorruptData, Timeout.
+        """
+        deadline, (topic, number) = self._deadline(timeout_ms), place
+        wanted = FetchPartition(
+            partition=number, fetch_offset=offset, partition_max_bytes=max_bytes
+        )
+
+        async def fetch(isolation_level: int) -> PartitionData:
+            leader = self._cluster.leader(topic, number)
+            request = FetchRequest(
+                max_bytes=max_bytes,
+                isolation_level=isolation_level,
+                topics=[FetchTopic(topic=topic, partitions=[wanted])],
+            )
+            try:
+                if leader < 0:
+                    leader = await self._leader(TopicPartition(topic, number), deadline)
+                answer = await self._cluster.ask(
+                    leader, request, FetchResponse, deadline, at_most=_BY_NAME
+                )
+                return _partition(answer, f"{topic}-{number} at offset {offset}")
+            except ClientError as error:
+                if error.retriable:
+                    await self._cluster.refresh([topic], self._remaining(deadline))
+                raise
+
+        async def attempt() -> list[StoredBatch]:
+            stable = await fetch(isolation_level=1)
+            batches = _batches(stable, stable.last_stable_offset)
+            if batches or stable.last_stable_offset == stable.high_watermark:
+                return batches
+            return _batches(await fetch(isolation_level=0), stable.last_stable_offset)
+
+        try:
+            return await self._cluster.retry(attempt, deadline)
+        except CorruptRecordError as error:
+            raise CorruptData(f"{topic}-{number} from offset {offset}: {error}") from error
+
+
+def _partition(answer: FetchResponse, where: str) -> PartitionData:
+    check(answer.error_code, where)
+    for topic in answer.responses:
+        for data in topic.partitions:
+            check(data.error_code, where)
+            return data
+    if answer.throttle_time_ms:
+        raise Timeout(f"{where}: held back by a quota")
+    raise BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, where)
+
+
+def _batches(data: PartitionData, last_stable_offset: int) -> list[StoredBatch]:
+    """Raises CorruptRecordError."""
+    view = data.records or memoryview(b"")
+    assert isinstance(view, memoryview), "decoded records are a view of the response"
+    aborted = AbortedTransactions(data.aborted_transactions or ())
+    batches = []
+    for at, header in walk(view):
+        raw = view[at : at + header.size_bytes]
+        if not has_valid_crc(raw):
+            raise CorruptRecordError(f"CRC of the batch at offset {header.base_offset}")
+        kind: BatchKind = "aborted" if aborted.covers(header, raw) else "record"
+        if header.is_control:
+            kind = "marker"
+        elif header.is_transactional and header.base_offset >= last_stable_offset:
+            kind = "undecided"
+        batches.append(StoredBatch(header, raw, kind))
+    return batches
