@@ -1,9 +1,13 @@
 """What is asked of a cluster: by pytest's options, and by the arguments of `Cluster`."""
 
+import asyncio
+
 import pytest
 from confluent_kafka.admin import AdminClient
 from testing.foreign_clients import PATIENCE_S
 
+from minikafka.channel.connector import open_channel
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from minikafka.testing import Cluster
 from minikafka.testing.pytest_run.options import parse_run_options
 
@@ -12,6 +16,20 @@ def advertised(cluster):
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
     brokers = admin.list_topics(timeout=PATIENCE_S).brokers
     return {node: f"{each.host}:{each.port}" for node, each in brokers.items()}
+
+
+def first_advertised(cluster):
+    """What this cluster says itself: a client would go on to ask the address that it is told."""
+
+    async def ask():
+        host, _, port = cluster.bootstrap.rpartition(":")
+        channel = await open_channel(host, int(port), client_id="test", timeout_s=PATIENCE_S)
+        try:
+            return await channel.call(MetadataRequest(topics=[]), MetadataResponse, PATIENCE_S)
+        finally:
+            channel.close()
+
+    return {each.node_id: f"{each.host}:{each.port}" for each in asyncio.run(ask()).brokers}
 
 
 def test_lines_become_arguments_and_the_later_one_wins():
@@ -96,5 +114,5 @@ def test_nodes_from_0_with_racks_and_topics_that_outlast_a_reset(launcher):
 def test_the_settings_of_a_container_and_the_address_of_a_proxy(launcher, one):
     config = {"node.id": 0, "advertised.listeners": f"PLAINTEXT://{one.bootstrap}"}
     with Cluster(config=config, launcher=launcher) as cluster:
-        assert advertised(cluster) == {0: one.bootstrap}
+        assert first_advertised(cluster) == {0: one.bootstrap}
         assert cluster.addresses[0] != one.bootstrap
