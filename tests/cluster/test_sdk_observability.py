@@ -238,3 +238,17 @@ def test_a_forked_process_has_trace_ids_of_its_own() -> None:
     assert child.exitcode == 0
     assert ids.get() != ids.get()
     ids.close()
+
+
+async def test_a_subclass_keeps_its_own_count(shared_broker: RunningBroker) -> None:
+    class Counting(OpenTelemetryTracer):
+        count = 0
+
+        def inject(self, topic, /):
+            self.count += 1
+            return super().inject(topic)
+
+    tracer = Counting()
+    async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:
+        await producer.send(await new_topic(shared_broker), b"1")
+    assert tracer.count == 1

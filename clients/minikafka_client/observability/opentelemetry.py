@@ -3,9 +3,9 @@
 import asyncio
 import contextlib
 from collections.abc import Iterable, Iterator, Mapping
-from copy import copy
+from contextvars import ContextVar
 from traceback import TracebackException
-from typing import Any, Final, Self
+from typing import Any, Final
 from uuid import UUID
 
 from minikafka_client.errors import BrokerError
@@ -20,6 +20,7 @@ with requires_extra("opentelemetry"):
 _Attributes = dict[str, str | int | bool]
 
 _IN_SEND: Final = context.create_key("minikafka-send")
+_CLIENT: Final[ContextVar[_Attributes | None]] = ContextVar("minikafka-client", default=None)
 
 
 class OpenTelemetryTracer:
@@ -27,7 +28,6 @@ class OpenTelemetryTracer:
 
     def __init__(self, provider: trace.TracerProvider | None = None) -> None:
         self._tracer = trace.get_tracer("minikafka_client", tracer_provider=provider)
-        self._client: _Attributes = {}
 
     def for_client(
         self,
@@ -35,8 +35,8 @@ class OpenTelemetryTracer:
         client_id: str | None = None,
         group: str | None = None,
         server: tuple[str, int] | None = None,
-    ) -> Self:
-        """A copy whose spans name these. Producers and services make their own."""
+    ) -> "_ClientTracer":
+        """This tracer, with spans that name these. Producers and services ask for their own."""
         host, port = server or (None, None)
         named = {
             "messaging.client.id": client_id,
@@ -44,9 +44,7 @@ class OpenTelemetryTracer:
             "server.address": host,
             "server.port": port,
         }
-        tracer = copy(self)
-        tracer._client = {name: value for name, value in named.items() if value}
-        return tracer
+        return _ClientTracer(self, {name: value for name, value in named.items() if value})
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
         """The headers of the span of `start_send`, or for any other caller of a `create` span."""
@@ -121,8 +119,40 @@ class OpenTelemetryTracer:
             "messaging.operation.name": operation,
             "messaging.operation.type": operation,
             "messaging.destination.name": topic,
-            **self._client,
+            **(_CLIENT.get() or {}),
         }
+
+
+class _ClientTracer:
+    """Calls the tracer itself, not a copy: a subclass may count or collect."""
+
+    def __init__(self, tracer: OpenTelemetryTracer, client: _Attributes) -> None:
+        self.for_client = tracer.for_client
+        self._tracer = tracer
+        self._client = client
+
+    def inject(self, topic: str, /) -> Mapping[str, str]:
+        with self._named():
+            return self._tracer.inject(topic)
+
+    def start_send(self, topic: str, headers: Iterable[Header], **facts: Any) -> SendSpan:
+        with self._named():
+            return self._tracer.start_send(topic, headers, **facts)
+
+    @contextlib.contextmanager
+    def process(self, record: RecordLike[Any], /) -> Iterator[trace.Span]:
+        with contextlib.ExitStack() as stack:
+            with self._named():
+                span = stack.enter_context(self._tracer.process(record))
+            yield span
+
+    @contextlib.contextmanager
+    def _named(self) -> Iterator[None]:
+        token = _CLIENT.set(self._client)
+        try:
+            yield
+        finally:
+            _CLIENT.reset(token)
 
 
 class _SendSpan:

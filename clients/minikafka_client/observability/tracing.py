@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, Protocol, Self, TypeAlias, TypeGuard, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeGuard, runtime_checkable
 
 from minikafka.runtime.entropy import random_source
 from minikafka_client.serialization.interfaces import RecordLike
@@ -57,7 +57,7 @@ class SpanTracer(Tracer, Protocol):
         client_id: str | None = None,
         group: str | None = None,
         server: tuple[str, int] | None = None,
-    ) -> Self:
+    ) -> SpanTracer:
         """The tracer for one client; `server` is its first bootstrap server."""
 
     def start_send(

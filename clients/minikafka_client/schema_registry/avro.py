@@ -78,8 +78,8 @@ class AvroDeserializer(RegistryDeserializer[T]):
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
         """Also resolves the reader's schema, once. Raises ConfigError if that is not valid."""
         if self._reader is None and (schema := self._reader_schema) is not None:
-            resolve = partial(self._registry.resolve_references, schema, self._subject(context))
-            references = await self._registry.lag.wait_out(resolve)
+            resolve = partial(self._registry.with_references, schema, self._subject(context))
+            references = (await self._registry.lag.wait_out(resolve)).references
             try:
                 self._reader = parse(ResolvedSchema(schema, references))
                 _as_record(declaration(self._reader, set(), is_bare=True))

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import json
 import logging
 import math
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from operator import itemgetter
+from types import MappingProxyType
 from typing import Any, Final, Literal, Self, TypeVar, Unpack, cast
 from urllib.parse import quote
 from uuid import UUID
@@ -15,7 +17,7 @@ from uuid import UUID
 from minikafka_client.cluster.lifetime import Lifetime, shared_result
 from minikafka_client.config import at_least
 from minikafka_client.errors import SchemaRegistryError, UnknownOption
-from minikafka_client.schema_registry.lag import LagAllowance
+from minikafka_client.schema_registry.lag import LagAllowance, is_not_found
 from minikafka_client.schema_registry.schemas import RegisteredSchema, ResolvedSchema, Schema
 from minikafka_client.schema_registry.subjects import qualified
 from minikafka_client.schema_registry.transport import Transport
@@ -38,7 +40,14 @@ class SchemaRegistry:
 
     Each request is retried for at most `timeout_ms`, and raises SchemaRegistryError. There is
     nothing to start; `close` or `async with` cancels the requests that are still under way.
+
+    Serializers ask through the public methods, so a subclass may answer from elsewhere. Its
+    `get_schema` and `resolve_references` need not take a subject.
     """
+
+    # For a subclass that does not call `__init__`.
+    lag = LagAllowance(0, 1)
+    _found_under: Mapping[tuple[int | UUID, str | None], str | None] = MappingProxyType({})
 
     def __init__(
         self,
@@ -92,13 +101,26 @@ class SchemaRegistry:
 
     async def get_schema(self, schema_id: int | UUID, subject: str | None = None) -> Schema:
         """The schema with this id or GUID. The registry finds an id's context by `subject`."""
-        schema, _ = await self._locate(schema_id, subject)
+        if isinstance(schema_id, UUID):
+            path = f"/schemas/guids/{schema_id}"
+        else:
+            query = f"?subject={quote(subject, safe='')}" if subject else ""
+            path = f"/schemas/ids/{schema_id}{query}"
+        schema, found_under = await self._cached(("GET", path, None), _read_schema, math.inf)
+        if found_under and (schema_id, subject) not in self._found_under:
+            self._found_under = {**self._found_under, (schema_id, subject): found_under}
         return schema
 
     async def resolve(self, schema_id: int | UUID, subject: str | None = None) -> ResolvedSchema:
         """As `get_schema`, with the references from the context in which it was found."""
-        schema, found_under = await self._locate(schema_id, subject)
-        return ResolvedSchema(schema, await self.resolve_references(schema, found_under or subject))
+        schema = await _with_subject(self.get_schema, schema_id, subject)
+        return await self.with_references(
+            schema, self._found_under.get((schema_id, subject), subject)
+        )
+
+    async def with_references(self, schema: Schema, subject: str | None = None) -> ResolvedSchema:
+        """The schema together with what `resolve_references` finds for it."""
+        return ResolvedSchema(schema, await _with_subject(self.resolve_references, schema, subject))
 
     async def get_version(
         self, subject: str, version: int | Literal["latest"] = "latest"
@@ -125,8 +147,7 @@ class SchemaRegistry:
                 if name not in seen:
                     seen.add(name)
                     asked = qualified(target, referrer_subject)
-                    path = f"{_subject_path(asked)}/versions/{version}?deleted=true"
-                    found = await self._send(("GET", path, None), RegisteredSchema.from_json)
+                    found = await self._referenced(asked, version)
                     await visit(found.schema, qualified(found.subject, asked))
                     resolved[name] = found.schema
 
@@ -156,15 +177,16 @@ class SchemaRegistry:
         await self._send(("DELETE", _subject_path(subject), None), list)
         self._results.clear()
 
-    async def _locate(
-        self, schema_id: int | UUID, subject: str | None
-    ) -> tuple[Schema, str | None]:
-        if isinstance(schema_id, UUID):
-            path = f"/schemas/guids/{schema_id}"
-        else:
-            query = f"?subject={quote(subject, safe='')}" if subject else ""
-            path = f"/schemas/ids/{schema_id}{query}"
-        return await self._cached(("GET", path, None), _read_schema, math.inf)
+    async def _referenced(self, subject: str, version: int) -> RegisteredSchema:
+        """`get_version` caches and hides what is soft-deleted, so it is asked only if replaced."""
+        if getattr(self.get_version, "__func__", None) is not _GET_VERSION:
+            try:
+                return await self.get_version(subject, version)
+            except SchemaRegistryError as error:
+                if not (is_not_found(error) and hasattr(self, "_transport")):
+                    raise
+        path = f"{_subject_path(subject)}/versions/{version}?deleted=true"
+        return await self._send(("GET", path, None), RegisteredSchema.from_json)
 
     async def _send(self, request: _Request, read: Callable[[Any], T]) -> T:
         return await shared_result(self._lifetime.spawn(self._fetch(request, read), "registry"))
@@ -197,6 +219,19 @@ class SchemaRegistry:
             method, path, _ = request
             text = f"schema registry: {method} {path}: unexpected response ({error!r})"
             raise SchemaRegistryError(text) from error
+
+
+_GET_VERSION: Final = SchemaRegistry.get_version
+
+
+async def _with_subject(
+    method: Callable[..., Awaitable[T]], argument: object, subject: str | None
+) -> T:
+    try:
+        inspect.signature(method).bind(argument, subject)
+    except TypeError:
+        return await method(argument)
+    return await method(argument, subject)
 
 
 def _read_schema(document: Mapping[str, Any]) -> tuple[Schema, str | None]:

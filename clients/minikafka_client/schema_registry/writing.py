@@ -129,8 +129,8 @@ class DocumentSerializer(Serializer[T]):
         subject = registration.subject_of(context, name)
         schema_id, schema, found_under = await registration.writer_schema(subject, self._schema)
         registry = registration.registry
-        resolve = partial(registry.resolve_references, schema, found_under)
-        encode = self._compile(ResolvedSchema(schema, await registry.lag.wait_out(resolve)))
+        resolve = partial(registry.with_references, schema, found_under)
+        encode = self._compile(await registry.lag.wait_out(resolve))
         head = prefix(schema_id)
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
 
