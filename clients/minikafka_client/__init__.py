@@ -64,7 +64,8 @@ _LAZY_NAMES: Final = {
     "producer": (
         "Delivery FailureHook HeadersLike Partitioner Producer RecordMetadata SentBatch Transaction"
     ),
-    "service": ("Handler Health Retry Service run"),
+    "service": ("Handler Health Retry Service ShareService run"),
+    "share": ("ShareConsumer ShareRecord"),
 }
 """By module. They are imported at first use, so that a program loads only the clients it needs."""
 
@@ -123,7 +124,8 @@ if TYPE_CHECKING:
         SentBatch,
         Transaction,
     )
-    from minikafka_client.service import Handler, Health, Retry, Service, run
+    from minikafka_client.service import Handler, Health, Retry, Service, ShareService, run
+    from minikafka_client.share import ShareConsumer, ShareRecord
 else:
 
     def __getattr__(name: str) -> object:
@@ -210,9 +212,12 @@ __all__ = [
     "SentBatch",
     "SerializationError",
     "Service",
+    "ShareConsumer",
     "ShareGroupDescription",
     "ShareMemberDescription",
     "ShareOffset",
+    "ShareRecord",
+    "ShareService",
     "Stall",
     "StoredBatch",
     "StreamsGroupDescription",

@@ -23,6 +23,8 @@ def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningB
     """For tests that leave it running and keep to topics of their own."""
     # Tests write old timestamps, which the first run of retention would delete under them.
     settings = {"log.initial.task.delay.ms": "3600000"}
+    settings["group.share.min.record.lock.duration.ms"] = "1000"
+    settings["share.coordinator.state.topic.num.partitions"] = "1"
     with RunningBroker(tmp_path_factory.mktemp("shared"), settings) as running:
         yield running
         running.assert_alive()

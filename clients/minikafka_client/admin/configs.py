@@ -50,9 +50,21 @@ class ConfigAdmin(AdminCalls):
         timeout_ms: float | None = None,
     ) -> dict[str, ConfigEntry]:
         """The configs of a topic, a broker (`name` is its id) or a group, by their names."""
+        deadline, node = self._deadline(timeout_ms), _broker_of(kind, str(name))
+        return await self._describe_configs(kind, str(name), keys, deadline, node)
+
+    async def _describe_configs(
+        self,
+        kind: ResourceType,
+        name: str,
+        keys: Iterable[str] | None,
+        deadline: float,
+        node: int | None,
+    ) -> dict[str, ConfigEntry]:
+        """As one broker sees them; None: any."""
         resource = DescribeConfigsResource(
             resource_type=kind,
-            resource_name=str(name),
+            resource_name=name,
             configuration_keys=None if keys is None else list(keys),
         )
 
@@ -66,8 +78,6 @@ class ConfigAdmin(AdminCalls):
             check(result.error_code, f"{kind.name} {name}", result.error_message)
             return {each.name: _config_entry(each) for each in result.configs}
 
-        deadline = self._deadline(timeout_ms)
-        node = _broker_of(kind, str(name))
         return await self._ask(request, DescribeConfigsResponse, read, deadline, node=node)
 
     async def alter_configs(

@@ -22,7 +22,9 @@ R = TypeVar("R", bound=Message)
 _STALLED_AFTER_S: Final = 0.7
 """Longer than a fetch waits by default."""
 _LOOKUPS: Final = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
-_LONG_POLLS: Final = frozenset({ApiKey.FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP})
+_LONG_POLLS: Final = frozenset(
+    {ApiKey.FETCH, ApiKey.SHARE_FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP}
+)
 
 
 class Traffic:

@@ -38,10 +38,14 @@ class ErrorQueue:
         logger.error(
             "%s failed, the consumer has stopped: %s", what, error, exc_info=_unless_expected(error)
         )
-        self.fail_quietly(error)
+        self._stop(error)
 
-    def fail_quietly(self, error: BaseException) -> None:
-        """The same without a log line: it matters only if the application reads on."""
+    def cancelled(self, task_name: str) -> None:
+        """The same without a log line, because `asyncio.run` cancels all tasks at its end."""
+        text = f"the consumer has stopped: the application has cancelled its task {task_name!r}"
+        self._stop(ClientError(text))
+
+    def _stop(self, error: BaseException) -> None:
         if self.fatal is None:
             self.fatal, self._fatal_traceback = error, error.__traceback__
             self._wake_readers()

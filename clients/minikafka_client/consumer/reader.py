@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any, Final
 
-from minikafka.runtime.tasks import call_in_loop, yield_to_loop
+from minikafka.runtime.tasks import call_in_loop
 from minikafka_client.callbacks import call_hook
 from minikafka_client.cluster.lifetime import check_loop
 from minikafka_client.consumer.error_queue import ErrorQueue
@@ -14,43 +14,12 @@ from minikafka_client.consumer.leases import Lease
 from minikafka_client.consumer.partition_state import PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
+from minikafka_client.consumer.time_slice import TimeSlice
 from minikafka_client.errors import ClientError, Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch
 from minikafka_client.serialization.records import RecordDeserializer
 
-_TIME_SLICE_S: Final = 0.02
-_STEPS_AT_MOST: Final = 512
 _STEPS_PER_BATCH: Final = 16
-_CATCH_UP_S: Final = 0.002
-
-
-class _TimeSlice:
-    """Keeps a handler that never awaits from starving heartbeats, commits and signals.
-
-    The loop's clock may stand still within a turn (uvloop), so the slice is counted in steps, and
-    their number follows the time that the previous slice took.
-    """
-
-    def __init__(self) -> None:
-        self.steps_left = self._steps = 1
-        self._began = 0.0
-
-    def restart(self, now: float) -> None:
-        """The reader has waited, so the loop has had its turn."""
-        self.steps_left, self._began = self._steps, now
-
-    async def renew(self) -> None:
-        """Let the loop run."""
-        now = asyncio.get_running_loop().time
-        await yield_to_loop()
-        used_s = now() - self._began
-        if used_s <= _TIME_SLICE_S:
-            self._steps = min(2 * self._steps, _STEPS_AT_MOST)
-        else:
-            self._steps = max(1, int(self._steps * _TIME_SLICE_S / used_s))
-            if used_s > 2 * _TIME_SLICE_S:
-                await asyncio.sleep(_CATCH_UP_S)  # a heartbeat takes several turns
-        self.restart(now())
 
 
 class Reader:
@@ -74,7 +43,7 @@ class Reader:
         self._retry_backoff_s = retry_backoff_s
         self._loop = asyncio.get_running_loop()
         self._now = self._loop.time
-        self._slice = _TimeSlice()
+        self._slice = TimeSlice()
         self._is_stopped = False
         self._is_closed = False
         self._has_raised_fatal = False

@@ -131,10 +131,8 @@ class ConsumerRuntime:
         """Start a task without which reads would wait for ever, and that only `close` cancels."""
 
         def ended(task: asyncio.Task[None]) -> None:
-            # Not logged: `asyncio.run` cancels all tasks at its end.
             if task.cancelled() and self._closing is None:
-                text = f"the consumer has stopped: the application has cancelled its task {name!r}"
-                self.errors.fail_quietly(ClientError(text))
+                self.errors.cancelled(name)
 
         self._scope.spawn(work, name).add_done_callback(ended)
 

@@ -49,6 +49,12 @@ RENAMED: Final[Mapping[str, str]] = {
     "max_partition_fetch_bytes": "partition_max_bytes",
     "fetch_message_max_bytes": "partition_max_bytes",
 }
+OF_SHARE_CONSUMERS: Final[Mapping[str, str]] = {
+    "max_poll_records": "max_records",
+    "share_acknowledgement_mode": "acknowledgement",
+    "share_acquire_mode": "acquire_mode",
+    "share_auto_offset_reset": "start",
+}
 
 _CONVERT_TO_PEM: Final = "convert the store to PEM and use ssl_cafile, ssl_certfile and ssl_keyfile"
 

@@ -9,7 +9,15 @@ from minikafka_client.config import CallOptions, ConnectionOptions
 F = TypeVar("F", bound=Callable[..., None])
 
 
-def accepts_aliases(role: Literal["producer", "consumer", "admin"]) -> Callable[[F], F]:
+def native_options(init: Callable[..., None]) -> frozenset[str]:
+    """The names that a consumer's decorated `__init__` takes without translation."""
+    keywords = getattr(init, "__wrapped__", init).__kwdefaults__ or ()
+    return frozenset({"bootstrap", *keywords, *CallOptions.__annotations__})
+
+
+def accepts_aliases(
+    role: Literal["producer", "consumer", "share consumer", "admin"],
+) -> Callable[[F], F]:
     """Decorate `__init__(self, bootstrap, *topics, keywords..., **shared options)`.
 
     Other names, and a mapping of options in place of `bootstrap`, are translated or refused with a

@@ -5,7 +5,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from minikafka_client.errors import ConfigError, UnknownOption
-from minikafka_client.options.aliases import CONVERTED, REFUSED, RENAMED
+from minikafka_client.options.aliases import CONVERTED, OF_SHARE_CONSUMERS, REFUSED, RENAMED
 from minikafka_client.options.values import parser_of
 
 
@@ -22,7 +22,7 @@ def translate_call(
         options, arguments = {**arguments[0], **options}, arguments[1:]
     translated = translate(role, native, options)
     if "bootstrap" in translated:
-        if arguments and (role != "consumer" or ":" in str(arguments[0])):
+        if arguments and (not role.endswith("consumer") or ":" in str(arguments[0])):
             raise ConfigError("the bootstrap servers are given twice")
         arguments = (translated.pop("bootstrap"), *arguments)
     elif has_mapping or not arguments:
@@ -46,6 +46,8 @@ def translate(role: str, native: Collection[str], options: Mapping[str, Any]) ->
 
 def _translate_one(role: str, native: Collection[str], given: str, value: Any) -> Mapping[str, Any]:
     name = str(given).replace(".", "_")
+    if role == "share consumer":
+        name = OF_SHARE_CONSUMERS.get(name, name)
     if name not in native and name not in RENAMED and name not in CONVERTED:
         raise UnknownOption(_refusal(role, native, given, name))
     try:

@@ -68,7 +68,7 @@ def jaas_credentials(value: Any) -> dict[str, str]:
 
 def parser_of(option: str) -> Callable[[str], Any]:
     """What turns text into a value of one of this client's options."""
-    if option.endswith(("_ms", "_bytes")) or option == "max_in_flight":
+    if option.endswith(("_ms", "_bytes")) or option in ("max_in_flight", "max_records"):
         return number
     if option.startswith(("enable_", "check_", "allow_", "ssl_check_", "socket_keepalive_")):
         return boolean

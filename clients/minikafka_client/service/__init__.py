@@ -4,11 +4,13 @@
         ^            │
         └── commit ── PartitionWindow (what is finished without a gap)
 
-It uses only the public interface of the consumer and the producer. See docs/client/services.md.
+On a queue, `ShareService` and its `QueueWorkers` take the place of scheduler and windows. Both use
+only the public interface of the consumers and the producer. See docs/client/services.md.
 """
 
 from minikafka_client.service.health import Health
 from minikafka_client.service.processor import Handler, Retry
 from minikafka_client.service.service import Service, run
+from minikafka_client.service.share_service import ShareService
 
-__all__ = ["Handler", "Health", "Retry", "Service", "run"]
+__all__ = ["Handler", "Health", "Retry", "Service", "ShareService", "run"]

@@ -18,6 +18,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.records.compression import CODEC_NAMES, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES
+from minikafka_client.config import ConnectionOptions
 from minikafka_client.errors import BrokerError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.producer import Producer
@@ -42,6 +43,23 @@ class DeadLetters:
         # The service's windows bound what is held.
         self._options = {**options, "buffer_bytes": DECOMPRESSED_LIMIT_BYTES}
         self.producer = self._new_producer(compression="gzip")
+
+    @classmethod
+    def of(
+        cls,
+        bootstrap: str | list[str],
+        topic: str | None,
+        group: str,
+        consumer_options: Mapping[str, Any],
+        max_request_bytes: int | None,
+    ) -> DeadLetters | None:
+        """None without a topic. The producer connects as the consumer does."""
+        if topic is None:
+            return None
+        shared = {
+            k: v for k, v in consumer_options.items() if k in ConnectionOptions.__annotations__
+        }
+        return cls(bootstrap, topic, group, shared | {"max_request_bytes": max_request_bytes})
 
     async def send(
         self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context

@@ -6,13 +6,13 @@ So nothing here waits for the loop, and containers are copied in one step before
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from minikafka.runtime.clock import real_time_s
 from minikafka_client.consumer import Stall
 from minikafka_client.fetched import TopicPartition
-from minikafka_client.service.window import Job
+from minikafka_client.service.work import Work
 
 State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", "failed"]
 
@@ -49,7 +49,7 @@ class Watchdog:
             self._pulse = (loop, loop.time(), real_time_s())
             await asyncio.sleep(_PULSE_S)
 
-    def problem(self, jobs: list[Job], stalls: Mapping[TopicPartition, Stall]) -> str | None:
+    def problem(self, jobs: Sequence[Work], stalls: Mapping[TopicPartition, Stall]) -> str | None:
         """The first of: a record among `jobs`, a partition, the event loop."""
         if self._pulse is None:
             return None

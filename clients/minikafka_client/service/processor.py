@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextvars import copy_context
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
 
 from minikafka.channel.backoff import Backoff
@@ -15,14 +15,14 @@ from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka_client.callbacks import NeverRuns, check_hook, complete_call
-from minikafka_client.config import at_least
+from minikafka_client.config import at_least, parse_bootstrap
 from minikafka_client.errors import ClientError, ConfigError, DeserializationError, HandlerError
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.observability.metrics import Metrics
-from minikafka_client.observability.tracing import Tracer
+from minikafka_client.observability.tracing import Tracer, records_spans
 from minikafka_client.serialization.records import K, RecordDeserializer, V
 from minikafka_client.service.dead_letters import DeadLetters, leaves
-from minikafka_client.service.window import Job
+from minikafka_client.service.work import Work
 
 logger = logging.getLogger(__name__)
 
@@ -60,6 +60,17 @@ class Retry:
         return not exhausted and not any(isinstance(each, self.give_up_on) for each in causes)
 
 
+def handler_tracer(
+    bootstrap: str | list[str], group: str, options: Mapping[str, Any]
+) -> Tracer | None:
+    """The tracer among a consumer's options, told whose spans it makes."""
+    tracer: Tracer | None = options.get("tracer")
+    if not records_spans(tracer):
+        return tracer
+    client_id = options.get("client_id", "minikafka-consumer")
+    return tracer.for_client(client_id=client_id, group=group, server=parse_bootstrap(bootstrap)[0])
+
+
 @dataclass(kw_only=True)
 class RecordProcessor:
     """The application's handler, and the policy around it."""
@@ -70,7 +81,7 @@ class RecordProcessor:
     deserializer: RecordDeserializer | None
     dead_letters: DeadLetters | None
     tracer: Tracer | None
-    metrics: Metrics
+    metrics: Metrics = field(default_factory=Metrics)
 
     def __post_init__(self) -> None:
         handler: object = self.handler
@@ -90,7 +101,7 @@ class RecordProcessor:
         self._dead = self.metrics.counter("dead-letter-total")
         self._latency = self.metrics.latency("handler-latency")
 
-    async def attempt(self, job: Job) -> float | None:
+    async def attempt(self, job: Work) -> float | None:
         """None if the job is finished, else the seconds until its next attempt.
 
         Raises HandlerError or DeserializationError if there is no dead-letter topic, errors of that
@@ -113,7 +124,7 @@ class RecordProcessor:
             return self._back_off(job, str(error))
         return None
 
-    def _back_off(self, job: Job, reason: str) -> float:
+    def _back_off(self, job: Work, reason: str) -> float:
         retry = self.retry
         job.backoff = job.backoff or Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
         job.obstacle, delay_s = reason, job.backoff.next_delay_s()
@@ -121,7 +132,7 @@ class RecordProcessor:
         logger.warning("retrying in %.1f s: %s", delay_s, reason)
         return delay_s
 
-    async def _handle(self, job: Job) -> None:
+    async def _handle(self, job: Work) -> None:
         """Sets `job.failure` if the record is hopeless; raises HandlerError if it is not."""
         record = job.record
         try:
@@ -142,18 +153,20 @@ class RecordProcessor:
             job.failure = error
 
     @contextlib.contextmanager
-    def _traced(self, tracer: Tracer, job: Job, record: ConsumerRecord[Any, Any]) -> Iterator[None]:
+    def _traced(
+        self, tracer: Tracer, job: Work, record: ConsumerRecord[Any, Any]
+    ) -> Iterator[None]:
         with tracer.process(record):
             job.trace = copy_context()
             yield
 
     def _span(
-        self, job: Job, record: ConsumerRecord[Any, Any]
+        self, job: Work, record: ConsumerRecord[Any, Any]
     ) -> contextlib.AbstractContextManager[None]:
         tracer = self.tracer
         return contextlib.nullcontext() if tracer is None else self._traced(tracer, job, record)
 
-    async def _call_handler(self, job: Job, record: ConsumerRecord[Any, Any]) -> None:
+    async def _call_handler(self, job: Work, record: ConsumerRecord[Any, Any]) -> None:
         while not self._caught_up.is_set():
             await self._caught_up.wait()
         now = asyncio.get_running_loop().time
@@ -194,7 +207,7 @@ class RecordProcessor:
                 self._caught_up.clear()
                 asyncio.get_running_loop().call_later(_CATCH_UP_S, self._caught_up.set)
 
-    async def _give_up(self, job: Job, failure: ClientError) -> None:
+    async def _give_up(self, job: Work, failure: ClientError) -> None:
         # If the application is cancelling all its tasks, the record is not to blame: this lets
         # `Service.run` hear of it, and abandon the job.
         await yield_to_loop()

@@ -62,7 +62,7 @@ class Scheduler:
 
     def submit(self, window: PartitionWindow, record: ConsumerRecord) -> None:
         """Handle the record when its turn comes."""
-        job = Job(next(self._numbers), record, window)
+        job = Job(number=next(self._numbers), record=record, window=window)
         if window.add(job):
             self._enqueue(job)
 

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Hashable
-from contextvars import Context
 from dataclasses import dataclass
 from math import inf
 from typing import Final, Literal, TypeAlias
 
-from minikafka.channel.backoff import Backoff
-from minikafka_client.errors import ClientError
 from minikafka_client.fetched import ConsumerRecord, TopicPartition
+from minikafka_client.service.work import Work
 
 Order: TypeAlias = Literal["key", "partition", "none"]
 """Which records of a partition are handled one after the other."""
@@ -19,26 +17,13 @@ Order: TypeAlias = Literal["key", "partition", "none"]
 _MAX_BYTES: Final = 8 << 20
 
 
-@dataclass(slots=True, eq=False)
-class Job:
-    """The handling of one record. Jobs are numbered as they are read, because offsets can reset."""
+@dataclass(slots=True, eq=False, kw_only=True)
+class Job(Work):
+    """Work in a partition's order. Jobs are numbered as they are read: offsets can reset."""
 
     number: int
-    record: ConsumerRecord
     window: PartitionWindow
-    attempts: int = 0
-    started: float = inf
-    """The loop time of the first attempt."""
-    backoff: Backoff | None = None
-    failure: ClientError | None = None
-    """Why the record is given up; only its dead letter remains to be written."""
-    trace: Context | None = None
-    """The context within the tracer's span of the last attempt."""
-    obstacle: str | None = None
-    """Why it is not finished yet, unless its first attempt is still running."""
     finished: bool = False
-    is_abandoned: bool = False
-    """The service has cancelled it. Any other cancellation is the application's own affair."""
 
 
 class PartitionWindow:

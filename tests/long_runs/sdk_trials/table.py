@@ -1,6 +1,14 @@
 """All trials: importing the modules that make them fills the table."""
 
-from long_runs.sdk_trials import of_admin, of_consumer, of_producer, of_transactions
+from long_runs.sdk_trials import of_admin, of_consumer, of_producer, of_queues, of_transactions
 from long_runs.sdk_trials.world import TRIALS, covered
 
-__all__ = ["TRIALS", "covered", "of_admin", "of_consumer", "of_producer", "of_transactions"]
+__all__ = [
+    "TRIALS",
+    "covered",
+    "of_admin",
+    "of_consumer",
+    "of_producer",
+    "of_queues",
+    "of_transactions",
+]

@@ -1,0 +1,177 @@
+"""The life of a service from start to shutdown, whether it reads a consumer group or a queue."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from abc import ABC, abstractmethod
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from contextlib import AsyncExitStack
+from signal import Signals
+from typing import Any, NamedTuple, Protocol
+
+from minikafka.runtime.tasks import Scope, call_in_loop
+from minikafka_client.config import at_least
+from minikafka_client.consumer import Stall
+from minikafka_client.errors import ClientError, Closed
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.service.health import Health, State, Watchdog
+from minikafka_client.service.processor import RecordProcessor
+from minikafka_client.service.signals import on_signals
+from minikafka_client.service.work import Work
+
+logger = logging.getLogger(__name__)
+
+
+class _Client(Protocol):
+    async def start(self) -> None: ...
+
+    async def close(self) -> None: ...
+
+    def metrics(self) -> dict[str, float]: ...
+
+
+class Condition(NamedTuple):
+    """What a service's health is judged by; `problem` concerns its contact with the brokers."""
+
+    problem: str | None
+    in_progress: Sequence[Work]
+    stalls: Mapping[TopicPartition, Stall]
+    assignment: list[TopicPartition]
+
+
+class ServiceLoop(ABC):
+    """Owns the service's state. A subclass sets `_consumer`, reads from it, and drains."""
+
+    _consumer: _Client
+
+    def __init__(
+        self,
+        processor: RecordProcessor,
+        drain_timeout_ms: float,
+        stuck_after_ms: float,
+        stop_signals: Iterable[Signals],
+    ) -> None:
+        at_least("drain_timeout_ms", drain_timeout_ms, 0)
+        at_least("stuck_after_ms", stuck_after_ms, 1)
+        self._processor = processor
+        self._drain_timeout_s = drain_timeout_ms / 1000
+        self._watchdog = Watchdog(stuck_after_ms / 1000)
+        self._stop_signals = tuple(stop_signals)
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._stopping = asyncio.Event()
+        self._state: State = "new"
+        self._failure: BaseException | None = None
+
+    async def run(self) -> None:
+        """Serve until `stop` or a stop signal, then drain, commit and leave the group.
+
+        That takes at most `drain_timeout_ms` plus `close_timeout_ms`. Cancelling this call or a
+        second signal skips the drain. Raises what has stopped the service: HandlerError,
+        DeserializationError, or a ClientError of the start or that is not retriable.
+        """
+        if self._state != "new":
+            raise Closed("a Service runs only once")
+        self._state, self._loop = "starting", asyncio.get_running_loop()
+        try:
+            with on_signals(self._stop_signals, self._signalled):
+                await self._serve()
+        finally:
+            self._state = "stopped" if self._failure is None else "failed"
+        if self._failure is not None:
+            raise self._failure
+
+    def stop(self) -> None:
+        """Begin an orderly shutdown; `run` returns when it is over.
+
+        A handler or another thread may call this.
+        """
+        if self._loop is None:
+            self._stop()
+        else:
+            call_in_loop(self._loop, self._stop)
+
+    def health(self) -> Health:
+        """The current condition, without any request. Any thread may ask."""
+        state, (problem, jobs, stalls, assignment) = self._state, self._condition()
+        if self._failure is not None:
+            problem = str(self._failure)
+        if problem is None and state in ("running", "draining"):
+            problem = self._watchdog.problem(jobs, stalls)
+        healthy = state == "running" and problem is None
+        return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
+
+    def metrics(self) -> dict[str, float]:
+        """The consumer's metrics and the handler's, by name."""
+        return self._consumer.metrics() | self._processor.metrics.snapshot()
+
+    @abstractmethod
+    def lag(self) -> dict[TopicPartition, int]:
+        """The records that are not finished, by partition."""
+
+    @abstractmethod
+    def _condition(self) -> Condition:
+        """Any thread may ask."""
+
+    @abstractmethod
+    async def _read(self, scope: Scope) -> None:
+        """Have records handled until the drain begins; the consumer is started."""
+
+    @abstractmethod
+    def _begin_drain(self, timeout_s: float) -> None:
+        """Take no more records. A later call may shorten the time that is left."""
+
+    @abstractmethod
+    async def _drain(self, timeout_s: float) -> None:
+        """Finish what has started within the timeout, and cancel the rest."""
+
+    async def _serve(self) -> None:
+        scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
+        async with AsyncExitStack() as shutdown:
+            if dead_letters is not None:
+                # No flush: the record of an unacknowledged dead letter is not finished.
+                shutdown.push_async_callback(dead_letters.producer.close, 0)
+            shutdown.push_async_callback(self._consumer.close)  # commits
+            shutdown.push_async_callback(scope.close)
+            shutdown.push_async_callback(self._drain, 0)
+            shutdown.callback(self._stop)
+            self._spawn(scope, self._watchdog.run(), "watchdog")
+            self._spawn(scope, self._start_and_read(scope), "reader")
+            await self._stopping.wait()
+            await self._drain(self._drain_timeout_s)
+
+    def _spawn(self, scope: Scope, work: Coroutine[Any, Any, None], name: str) -> None:
+        def ended(task: asyncio.Task[None]) -> None:
+            if task.cancelled() and not self._stopping.is_set():
+                text = f"the application has cancelled the service's task {name!r}"
+                self._fail(name, ClientError(text))
+
+        scope.spawn(work, name).add_done_callback(ended)
+
+    def _stop(self) -> None:
+        if self._state == "running":
+            self._state = "draining"
+            self._begin_drain(self._drain_timeout_s)
+        self._stopping.set()
+
+    async def _start_and_read(self, scope: Scope) -> None:
+        if self._processor.dead_letters is not None:
+            await self._processor.dead_letters.producer.start()
+        await self._consumer.start()
+        if not self._stopping.is_set():
+            self._state = "running"
+            await self._read(scope)
+
+    def _signalled(self) -> None:
+        if self._stopping.is_set():
+            self._begin_drain(0)
+        else:
+            logger.info("stopping: finishing the records in progress")
+            self.stop()
+
+    def _fail(self, task_name: str, failure: BaseException) -> None:
+        if self._failure is None:
+            self._failure = failure
+        else:
+            logger.error("%s failed, too", task_name, exc_info=failure)
+        self.stop()

@@ -1,0 +1,184 @@
+"""Runs the handler for the records of a queue, and tells the leader what became of each.
+
+One delivery is one attempt of the handler. Other obstacles, such as a schema registry or a
+dead-letter topic that does not answer, are waited out under the record's lock.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable
+from contextvars import copy_context
+from math import inf
+from typing import Final
+
+from minikafka.channel.backoff import Backoff
+from minikafka.runtime.entropy import random_source
+from minikafka.runtime.tasks import Scope
+from minikafka_client.errors import ClientError, DeserializationError, HandlerError
+from minikafka_client.service.processor import RecordProcessor
+from minikafka_client.service.work import Work
+from minikafka_client.share import ShareConsumer, ShareRecord
+
+logger = logging.getLogger(__name__)
+
+_UNWIND_S: Final = 0.1
+"""How long a cancelled handler is awaited."""
+_LAST_LETTERS_S: Final = 2.0
+
+
+class QueueWorkers:
+    """Owns the records in progress. One that waits out a backoff takes no slot of `concurrency`.
+
+    `delivery_limit` is the group's: a record that is released at that count is archived unseen.
+    """
+
+    def __init__(
+        self,
+        consumer: ShareConsumer,
+        processor: RecordProcessor,
+        concurrency: int,
+        on_failure: Callable[[str, BaseException], None],
+    ) -> None:
+        self.delivery_limit = 0
+        self._consumer = consumer
+        self._processor = processor
+        self._concurrency = concurrency
+        # Never closed: a handler that resists cancellation must not hold up the shutdown.
+        self._scope = Scope("minikafka-service", on_failure)
+        self._random = random_source()
+        self._tasks: dict[Work, asyncio.Task[None]] = {}
+        self._backing_off: set[Work] = set()
+        self._is_reading = False
+        self._changed = asyncio.Event()
+        self._draining = asyncio.Event()
+        self._drain_deadline = inf
+
+    @property
+    def in_progress(self) -> list[Work]:
+        """The records that are in their handler, or wait for their release or dead letter."""
+        return [*self._tasks]
+
+    async def read(self) -> None:
+        """Acquire no more records than can start, until the consumer is stopped and drained.
+
+        Raises its errors unless they are retriable.
+        """
+        self._scope.context, self._is_reading = copy_context(), True
+        try:
+            while (records := await self._next_records()) and self._is_reading:
+                for record in records:
+                    work = Work(record=record, started=asyncio.get_running_loop().time())
+                    self._tasks[work] = self._scope.spawn(self._run(work, record), "handler")
+        finally:
+            self._is_reading = False
+            self._changed.set()
+
+    async def _next_records(self) -> list[ShareRecord]:
+        while True:
+            while (free := self._concurrency - len(self._tasks) + len(self._backing_off)) <= 0:
+                self._changed.clear()
+                await self._changed.wait()
+            try:
+                return await self._consumer.next_batch(max_records=free)
+            except ClientError as error:
+                if not error.retriable or self._consumer.failure is not None:
+                    raise
+                logger.warning("reading goes on after: %s", error)
+
+    # --- one record
+
+    async def _run(self, work: Work, record: ShareRecord) -> None:
+        try:
+            verdict = await self._decide(work, record)
+            if not work.is_abandoned:
+                verdict(record)
+        finally:
+            self._tasks.pop(work, None)
+            self._backing_off.discard(work)
+            self._changed.set()
+
+    async def _decide(self, work: Work, record: ShareRecord) -> Callable[[ShareRecord], None]:
+        consumer, retry = self._consumer, self._processor.retry
+        work.backoff = Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
+        for _ in range(record.delivery_count - 1):
+            work.backoff.next_delay_s()
+        while True:
+            if work.failure is None:
+                work.attempts = record.delivery_count - 1
+            attempts = work.attempts
+            try:
+                delay_s = await self._processor.attempt(work)
+            except (HandlerError, DeserializationError) as failure:  # there is no dead-letter topic
+                logger.error("rejected: %s", failure, exc_info=failure.__cause__)
+                return consumer.reject
+            if delay_s is None:
+                return consumer.accept if work.failure is None else consumer.reject
+            if work.failure is not None or work.attempts == attempts:
+                await asyncio.sleep(delay_s)
+                continue
+            await self._back_off(work, delay_s)
+            # The count may have risen meanwhile, if the lock was lost and given again.
+            if record.delivery_count < self.delivery_limit:
+                return consumer.release
+
+    async def _back_off(self, work: Work, delay_s: float) -> None:
+        """A released record comes again at once, so the delay is spent before the release."""
+        self._backing_off.add(work)
+        self._changed.set()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(delay_s):
+                await self._draining.wait()
+        self._backing_off.discard(work)
+
+    # --- the end
+
+    def begin_drain(self, timeout_s: float) -> None:
+        """Acquire nothing more. What is acquired is still handled, or it would lose a delivery."""
+        self._consumer.stop(drain=True)
+        deadline = asyncio.get_running_loop().time() + timeout_s
+        self._drain_deadline = min(self._drain_deadline, deadline)
+        self._draining.set()
+        self._changed.set()
+
+    async def drain(self, timeout_s: float) -> None:
+        """Finish all within the timeout, and cancel the rest, which the consumer's end releases."""
+        self.begin_drain(timeout_s)
+        with contextlib.suppress(TimeoutError):
+            while timeout_s and (self._tasks or self._is_reading):
+                self._changed.clear()
+                async with asyncio.timeout_at(self._drain_deadline):
+                    await self._changed.wait()
+        self._is_reading = False
+        unfinished, self._tasks = self._tasks, {}
+        for work, task in unfinished.items():
+            work.is_abandoned = True
+            task.cancel()
+        if unfinished:
+            await asyncio.wait(unfinished.values(), timeout=_UNWIND_S)
+            await asyncio.gather(*map(self._abandon, unfinished))
+
+    async def _abandon(self, work: Work) -> None:
+        """A record in its last delivery does not come again, so it is owed a dead letter."""
+        record, letters = work.record, self._processor.dead_letters
+        assert isinstance(record, ShareRecord), "it came from the share consumer"
+        where = "{}-{} at offset {}".format(*record[:3])
+        if record.delivery_count < self.delivery_limit:
+            logger.warning("%s is unfinished and will be repeated", where)
+            return
+        cause: BaseException = work.failure or TimeoutError("the service has stopped meanwhile")
+        if letters is not None:
+            try:
+                async with asyncio.timeout(_LAST_LETTERS_S):
+                    trace = work.trace or copy_context()
+                    await letters.send(record, record.delivery_count, cause, trace)
+            except (ClientError, TimeoutError) as error:
+                cause = error
+            else:
+                logger.error(
+                    "moved to %s: %s is unfinished in its last delivery", letters.topic, where
+                )
+                return
+        logger.error("%s is unfinished in its last delivery, and is lost: %r", where, cause)

@@ -1,0 +1,139 @@
+"""The service loop on a queue: a share group's records, in no order, each acknowledged alone."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
+from signal import SIGINT, SIGTERM, Signals
+from typing import Any, Final, Generic
+
+from minikafka.runtime.tasks import Scope
+from minikafka_client.config import at_least
+from minikafka_client.consumer.settings import topic_names
+from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.options.constructor import native_options
+from minikafka_client.options.translation import translate_call
+from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
+from minikafka_client.service.dead_letters import DeadLetters
+from minikafka_client.service.loop import Condition, ServiceLoop
+from minikafka_client.service.processor import RecordProcessor, Retry, handler_tracer
+from minikafka_client.service.queue_workers import QueueWorkers
+from minikafka_client.service.service import check_subscription
+from minikafka_client.share import ShareConsumer, ShareRecord
+
+logger = logging.getLogger(__name__)
+
+_DEFAULT_RETRY: Final = Retry(attempts=None)
+_DEFAULT_DELIVERY_LIMIT: Final = 5
+_LOOK_EVERY_S: Final = 5.0
+
+
+class ShareService(ServiceLoop, Generic[K, V]):
+    """Calls `handler` for the records of a share group, at least once. Durations are in ms.
+
+    A handler that returns accepts its record; one that raises releases it, after the backoff of
+    `retry`. After the last attempt, which is the group's `share.delivery.count.limit` unless
+    `retry` has fewer, the record goes to `dead_letter_topic`, if any, and is rejected. Locks are
+    renewed while a handler runs. The other options are those of `Service` and `ShareConsumer`.
+    Raises ConfigError.
+    """
+
+    def __init__(
+        self,
+        handler: Callable[[ShareRecord[K, V]], Awaitable[object] | None],
+        bootstrap: str | Iterable[str],
+        *topics: str | Iterable[str],
+        group: str = "",
+        key_deserializer: DeserializerLike[K] | None = None,
+        value_deserializer: DeserializerLike[V] | None = None,
+        concurrency: int = 16,
+        retry: Retry = _DEFAULT_RETRY,
+        dead_letter_topic: str | None = None,
+        handler_timeout_ms: float | None = None,
+        drain_timeout_ms: float = 20_000,
+        stuck_after_ms: float = 300_000,
+        max_request_bytes: int | None = None,
+        stop_signals: Iterable[Signals] = (SIGTERM, SIGINT),
+        **options: Any,
+    ) -> None:
+        at_least("concurrency", concurrency, 1)
+        bootstrap = bootstrap if isinstance(bootstrap, str) else list(bootstrap)
+        names, options = topic_names(topics), _consumer_options(bootstrap, options)
+        group = options.pop("group", group)  # given under another client's name
+        check_subscription(group, names, None, dead_letter_topic)
+        processor = RecordProcessor(
+            handler=handler,  # type: ignore[arg-type]  # it is given the consumer's ShareRecord
+            timeout_ms=handler_timeout_ms,
+            retry=retry,
+            deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
+            dead_letters=DeadLetters.of(
+                bootstrap, dead_letter_topic, group, options, max_request_bytes
+            ),
+            tracer=handler_tracer(bootstrap, group, options),
+        )
+        super().__init__(processor, drain_timeout_ms, stuck_after_ms, stop_signals)
+        self._retry = retry
+        self._queue: ShareConsumer = ShareConsumer(bootstrap, *names, group=group, **options)
+        self._consumer = self._queue
+        self._workers = QueueWorkers(self._queue, processor, concurrency, self._fail)
+        self._backlog: dict[TopicPartition, int] = {}
+        self._may_see_configs = True
+
+    def lag(self) -> dict[TopicPartition, int]:
+        """The whole group's unfinished records, as of a few seconds ago."""
+        return dict(self._backlog)
+
+    def _condition(self) -> Condition:
+        return Condition(self._queue.problem, self._workers.in_progress, {}, self._queue.assignment)
+
+    async def _read(self, scope: Scope) -> None:
+        await self._follow_limit()
+        self._spawn(scope, self._watch_group(), "backlog")
+        if not self._stopping.is_set():
+            await self._workers.read()
+
+    def _begin_drain(self, timeout_s: float) -> None:
+        self._workers.begin_drain(timeout_s)
+
+    async def _drain(self, timeout_s: float) -> None:
+        await self._workers.drain(timeout_s)
+
+    async def _watch_group(self) -> None:
+        while True:
+            # What keeps these from being answered shows in the consumer's own requests.
+            with contextlib.suppress(ClientError):
+                backlog = await self._queue.backlog()
+                self._backlog = {place: each.lag or 0 for place, each in backlog.items()}
+            await asyncio.sleep(_LOOK_EVERY_S)
+            with contextlib.suppress(ClientError):
+                await self._follow_limit()
+
+    async def _follow_limit(self) -> None:
+        """Only who knows the limit can tell the last attempt. Raises ClientError."""
+        limit = None
+        if self._may_see_configs:
+            try:
+                limit = await self._queue.delivery_limit()
+            except AuthorizationError as error:
+                self._may_see_configs = False
+                text = "the group's delivery limit is unknown; pass it as Retry(attempts=...): %s"
+                if self._retry.attempts is None:
+                    logger.warning(text, error)
+        limit = limit or self._retry.attempts or _DEFAULT_DELIVERY_LIMIT
+        self._workers.delivery_limit = limit
+        attempts = min(limit, self._retry.attempts or limit)
+        self._processor.retry = replace(self._retry, attempts=attempts)
+
+
+def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict[str, Any]:
+    """The options under their native names, which the dead-letter producer needs as well."""
+    native = native_options(ShareConsumer.__init__)
+    options = translate_call("share consumer", native, (bootstrap,), given)[1]
+    if "acknowledgement" in options:
+        raise ConfigError("a service has no acknowledgement: its handler returns or raises")
+    # `handler_timeout_ms` bounds a job, and `stuck_after_ms` tells of one that hangs.
+    return {"max_hold_ms": float("inf"), **options}

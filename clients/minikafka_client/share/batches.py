@@ -1,0 +1,102 @@
+"""The records of a ShareFetch response, and acknowledgements as requests carry them."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Mapping
+from enum import IntEnum
+from typing import NamedTuple
+
+from minikafka.protocol.messages.share_fetch import AcquiredRecords, PartitionData
+from minikafka.records.batch import has_valid_crc, walk
+from minikafka.records.errors import CorruptRecordError
+from minikafka_client.errors import ClientError, CorruptData
+from minikafka_client.fetched import FetchedBatch, TopicPartition
+from minikafka_client.share.record import ShareRecord
+
+
+class AcknowledgeType(IntEnum):
+    """What a worker says of an offset (KIP-932, KIP-1222)."""
+
+    GAP = 0
+    ACCEPT = 1
+    RELEASE = 2
+    REJECT = 3
+    RENEW = 4
+
+
+class Acquired(NamedTuple):
+    """`others` says what to answer for the acquired offsets that bring no record."""
+
+    records: list[ShareRecord]
+    others: dict[int, AcknowledgeType]
+    error: ClientError | None
+
+
+def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: bool) -> Acquired:
+    """A response has whole batches, of which only the acquired offsets are this worker's.
+
+    Markers and what compaction has removed are gaps. What cannot be read is released, never
+    called a gap, which would archive it.
+    """
+    ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
+    lasts = [each.last_offset for each in ranges]
+    records: list[ShareRecord] = []
+    others: dict[int, AcknowledgeType] = {}
+    error: ClientError | None = None
+    read_to = 0
+    view = memoryview(data.records or b"")  # type: ignore[arg-type]  # decoded records are bytes
+    try:
+        for at, header in walk(view):
+            first, end = header.base_offset, header.next_offset
+            mine = ranges[bisect_left(lasts, first) : bisect_left(lasts, end) + 1]
+            if counts := dict(_delivery_counts(mine, first, end)):
+                raw = view[at : at + header.size_bytes]
+                try:
+                    if check_crcs and not has_valid_crc(raw):
+                        raise CorruptData(f"{place[0]}-{place[1]}: CRC of the batch at {first}")
+                    if not header.is_control:
+                        records += _delivered(FetchedBatch(place, raw, header, first, end), counts)
+                except ClientError as unreadable:
+                    error = unreadable
+                    others |= dict.fromkeys(counts, AcknowledgeType.RELEASE)
+            read_to = end
+    except CorruptRecordError as damage:
+        error = CorruptData(f"{place.topic}-{place.partition} behind offset {read_to}: {damage}")
+    if len(records) < sum(each.last_offset - each.first_offset + 1 for each in ranges):
+        known = {record.offset for record in records}.union(others)
+        for offset, _ in _delivery_counts(ranges, 0, lasts[-1] + 1):
+            if offset not in known:
+                others[offset] = (
+                    AcknowledgeType.GAP if offset < read_to else AcknowledgeType.RELEASE
+                )
+    return Acquired(records, others, error)
+
+
+def _delivery_counts(
+    ranges: list[AcquiredRecords], first: int, end: int
+) -> Iterator[tuple[int, int]]:
+    for each in ranges:
+        for offset in range(max(first, each.first_offset), min(end, each.last_offset + 1)):
+            yield offset, each.delivery_count
+
+
+def _delivered(batch: FetchedBatch, counts: Mapping[int, int]) -> list[ShareRecord]:
+    records = []
+    for fields in batch:
+        if fields.offset in counts:
+            record = tuple.__new__(ShareRecord, fields)
+            record.delivery_count = counts[fields.offset]
+            records.append(record)
+    return records
+
+
+def acknowledgement_ranges(types: Mapping[int, AcknowledgeType]) -> list[list[int]]:
+    """[first offset, last offset, type] for each run of one type, in rising order."""
+    ranges: list[list[int]] = []
+    for offset, kind in sorted(types.items()):
+        if ranges and ranges[-1][1:] == [offset - 1, kind]:
+            ranges[-1][1] = offset
+        else:
+            ranges.append([offset, offset, kind])
+    return ranges

@@ -1,0 +1,111 @@
+"""A member of a share group: heartbeats that bring the partitions to read.
+
+Nothing is revoked, and a leader never asks who is a member. So a worker that the group has dropped
+joins again, and keeps its records meanwhile.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Final
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.share_group_heartbeat import (
+    ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+)
+from minikafka.runtime.entropy import random_uuid
+from minikafka_client.cluster import Cluster
+from minikafka_client.errors import ClientError
+from minikafka_client.group_coordinator import GroupCoordinator
+from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.trouble import Trouble
+
+logger = logging.getLogger(__name__)
+
+_JOIN_EPOCH: Final = 0
+_LEAVE_EPOCH: Final = -1
+_DROPPED: Final = (
+    ErrorCode.UNKNOWN_MEMBER_ID,
+    ErrorCode.FENCED_MEMBER_EPOCH,
+    ErrorCode.GROUP_ID_NOT_FOUND,
+)
+_FIRST_INTERVAL_S: Final = 0.05
+"""The partitions of a new group come a moment after the join, so heartbeats begin in haste."""
+_HEARTBEAT_TIMEOUT_S: Final = 10.0
+
+
+class ShareMembership:
+    """Owns the member's id and epoch, and its `assignment` as (topic id, partition)."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        settings: ShareSettings,
+        trouble: Trouble,
+        on_assignment: Callable[[], None],
+    ) -> None:
+        self.member_id = str(random_uuid(cluster.random))
+        self.assignment: list[tuple[UUID, int]] = []
+        self._cluster = cluster
+        self._settings = settings
+        self._trouble = trouble
+        self._on_assignment = on_assignment
+        self._coordinator = GroupCoordinator(cluster, settings.group)
+        self._epoch = _JOIN_EPOCH
+        self._is_known = False
+        """Whether the last response has arrived. Otherwise it may have had a new assignment."""
+
+    async def run(self) -> None:
+        """Send heartbeats until cancelled. Raises a ClientError that is not retriable."""
+        backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
+        while True:
+            try:
+                interval_s = await self._heartbeat()
+            except ClientError as error:
+                if not error.retriable:
+                    raise
+                self._trouble.note("heartbeats", error)
+                await asyncio.sleep(backoff.next_delay_s())
+            else:
+                self._trouble.clear("heartbeats")
+                backoff.reset()
+                await asyncio.sleep(delay_s := min(1.5 * delay_s, interval_s))
+
+    async def leave(self, deadline: float) -> None:
+        """Leave the group, after `run` has ended. Raises ClientError."""
+        if self._epoch != _JOIN_EPOCH:
+            answer = await self._ask(_LEAVE_EPOCH, deadline)
+            if answer.error_code not in _DROPPED:
+                self._coordinator.check(answer.error_code, answer.error_message)
+
+    async def _heartbeat(self) -> float:
+        """Returns the seconds until the next one is due."""
+        answer = await self._ask(self._epoch, self._cluster.deadline(_HEARTBEAT_TIMEOUT_S))
+        if answer.error_code in _DROPPED and self._epoch != _JOIN_EPOCH:
+            text = "group %s: joining again: it has removed this member; was the loop blocked?"
+            logger.warning(text, self._settings.group)
+            self._epoch = _JOIN_EPOCH
+            return _FIRST_INTERVAL_S
+        self._coordinator.check(answer.error_code, answer.error_message)
+        self._epoch, self._is_known = answer.member_epoch, True
+        if answer.assignment is not None:
+            topics = answer.assignment.topic_partitions
+            self.assignment = [
+                (each.topic_id, index) for each in topics for index in each.partitions
+            ]
+            self._on_assignment()
+        return max(_FIRST_INTERVAL_S, answer.heartbeat_interval_ms / 1000)
+
+    async def _ask(self, epoch: int, deadline: float) -> ShareGroupHeartbeatResponse:
+        settings = self._settings
+        request = ShareGroupHeartbeatRequest(
+            group_id=settings.group, member_id=self.member_id, member_epoch=epoch
+        )
+        if not self._is_known:
+            request.rack_id, request.subscribed_topic_names = settings.rack, list(settings.topics)
+        self._is_known = False
+        return await self._coordinator.ask(request, ShareGroupHeartbeatResponse, deadline)

@@ -1,0 +1,156 @@
+"""Hands acquired records and errors to the application's tasks, and takes their verdicts."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Collection
+from typing import Any
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.runtime.tasks import call_in_loop
+from minikafka_client.cluster.lifetime import check_loop
+from minikafka_client.consumer.time_slice import TimeSlice
+from minikafka_client.errors import BrokerError, Closed, DeserializationError
+from minikafka_client.fetched import ConsumerRecord
+from minikafka_client.share.batches import AcknowledgeType
+from minikafka_client.share.holdings import Held
+from minikafka_client.share.record import ShareRecord
+from minikafka_client.share.session import ShareSession
+from minikafka_client.share.worker import Worker
+
+
+class ShareReader:
+    """Any number of tasks may read at once. `sessions` is a view that grows."""
+
+    def __init__(self, worker: Worker, sessions: Collection[ShareSession]) -> None:
+        self._worker = worker
+        self._holdings = worker.holdings
+        self._sessions = sessions
+        self._loop = asyncio.get_running_loop()
+        self._slice = TimeSlice()
+        self._is_stopped = False
+        self._is_closed = False
+        self._counters = {
+            kind: worker.cluster.metrics.counter(f"records-{name}-total")
+            for kind, name in (
+                (AcknowledgeType.ACCEPT, "accepted"),
+                (AcknowledgeType.RELEASE, "released"),
+                (AcknowledgeType.REJECT, "rejected"),
+            )
+        }
+
+    def stop(self, *, drain: bool) -> None:
+        """See `ShareConsumer.stop`."""
+        self._worker.is_acquiring = False
+        self._is_stopped |= not drain
+        call_in_loop(self._loop, self._worker.readable.set)
+
+    def close(self) -> None:
+        """As `stop`, and new reads raise Closed."""
+        self._is_closed = True
+        self.stop(drain=False)
+
+    async def records(self, timeout_ms: float | None) -> AsyncIterator[ShareRecord[Any, Any]]:
+        """See `ShareConsumer.records`."""
+        settings = self._worker.settings
+        self._check_open()
+        while (held := await self._next(settings.max_records, timeout_ms)) is not None:
+            record = await self._deserialized(held)
+            try:
+                yield record
+            except GeneratorExit:
+                if settings.is_implicit:
+                    held.renew_until = 0.0
+                raise
+            if settings.is_implicit and self._holdings.find(record) is held:
+                self._acknowledge(held, AcknowledgeType.ACCEPT)
+
+    async def next_batch(
+        self, max_records: int, timeout_ms: float | None
+    ) -> list[ShareRecord[Any, Any]]:
+        """See `ShareConsumer.next_batch`."""
+        self._check_open()
+        taken: dict[Held, ShareRecord[Any, Any]] = {}
+        held = await self._next(max_records, timeout_ms)
+        try:
+            while held is not None:
+                taken[held] = await self._deserialized(held)
+                is_full = len(taken) == max_records
+                held = None if is_full else self._holdings.hand_out(self._worker.now())
+        except BaseException:
+            for each in reversed(taken):
+                self._holdings.put_back(each)
+            raise
+        return list(taken.values())
+
+    def acknowledge(self, record: ConsumerRecord[Any, Any], kind: AcknowledgeType) -> None:
+        """The first verdict on a record counts. Raises Closed."""
+        check_loop(self._loop)
+        self._check_open()
+        if (held := self._holdings.find(record)) is not None:
+            self._acknowledge(held, kind)
+
+    def _acknowledge(self, held: Held, kind: AcknowledgeType) -> None:
+        if self._holdings.acknowledge(held, kind, self._worker.now()):
+            self._counters[kind].value += 1
+        else:
+            where = "{}-{} at offset {}".format(*held.record[:3])
+            text = "its lock has ended, or was lost with the connection to its leader"
+            self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
+
+    async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:
+        """None at the timeout and after `stop`. A read that is cancelled loses nothing."""
+        worker = self._worker
+        check_loop(self._loop)
+        deadline = None if timeout_ms is None else worker.now() + timeout_ms / 1000
+        self._slice.steps_left -= 1
+        if self._slice.steps_left <= 0 or not worker.is_acquiring:
+            await self._slice.renew()
+        has_time = True
+        while not self._is_stopped:
+            if (failure := worker.errors.take()) is not None:
+                raise failure
+            if (held := self._holdings.hand_out(worker.now())) is not None or not has_time:
+                return held
+            if not (worker.is_acquiring or any(each.is_fetching for each in self._sessions)):
+                break
+            has_time = await self._wait(wanted_count, deadline)
+        return None
+
+    async def _wait(self, wanted_count: int, deadline: float | None) -> bool:
+        """Ask for records until there may be some. False if the deadline came first."""
+        worker = self._worker
+        worker.readable.clear()
+        worker.asked_count += wanted_count
+        for session in self._sessions:
+            session.due.set()
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    return await worker.readable.wait()
+            return False
+        finally:
+            worker.asked_count -= wanted_count
+            self._slice.restart(worker.now())
+
+    async def _deserialized(self, held: Held) -> ShareRecord[Any, Any]:
+        """An unreadable record is released; after any other failure it is the next again."""
+        record, deserializer = held.record, self._worker.settings.deserializer
+        if deserializer is None:
+            return record
+        try:
+            if deserializer.needs_preparation:
+                await deserializer.prepare(record.topic, [record])
+            key, value = deserializer.deserialize(record)
+        except DeserializationError:
+            self._acknowledge(held, AcknowledgeType.RELEASE)
+            raise
+        except BaseException:
+            self._holdings.put_back(held)
+            raise
+        return record._replace(key=key, value=value)
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise Closed("the consumer is closed")

@@ -1,0 +1,197 @@
+"""A started share consumer: its sessions, the tasks that serve them, and their end."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Coroutine
+from contextvars import copy_context
+from typing import Any, Final
+
+from minikafka.channel.errors import UnsupportedApi
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode
+from minikafka.runtime.tasks import Scope
+from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import shared_result
+from minikafka_client.cluster.versions import unsupported
+from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout
+from minikafka_client.fetched import TopicPartition, describe
+from minikafka_client.share.group_configs import GroupConfigs
+from minikafka_client.share.holdings import SharePartition
+from minikafka_client.share.reader import ShareReader
+from minikafka_client.share.session import ShareSession
+from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.worker import Worker
+
+logger = logging.getLogger(__name__)
+
+_LOOK_EVERY_S: Final = 1.0
+"""A leader can change without any response, when the old one hangs."""
+_REFRESH_EVERY_S: Final = 5.0
+
+
+class ShareRuntime:
+    """Everything that exists between `ShareConsumer.start` and `ShareConsumer.close`."""
+
+    def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
+        self.cluster = cluster
+        self.worker = worker = Worker(cluster, settings)
+        self.configs = GroupConfigs(cluster, settings.group)
+        self.assignment: list[TopicPartition] = []
+        self._sessions: dict[int, ShareSession] = {}
+        self.reader = ShareReader(worker, self._sessions.values())
+        self._scope = Scope("minikafka-share-consumer", self._task_failed, copy_context())
+        self._session_tasks: list[asyncio.Task[None]] = []
+        self._other_tasks: list[asyncio.Task[None]] = []
+        self._closing: asyncio.Task[None] | None = None
+        cluster.metrics.gauge("assigned-partitions", lambda: len(self.assignment))
+        cluster.metrics.gauge("records-held", lambda: len(worker.holdings))
+
+    async def start(self) -> None:
+        """See `ShareConsumer.start`."""
+        cluster, settings = self.cluster, self.worker.settings
+        deadline = cluster.deadline(cluster.config.connect_timeout_s)
+        try:
+            await cluster.start(cluster.config.connect_timeout_s)
+            await self._check_broker(deadline)
+            await cluster.refresh(settings.topics, cluster.remaining(deadline))
+            if settings.start is not None:
+                await self.configs.set_start(settings.start, deadline)
+            if self._closing is not None:
+                raise Closed("the consumer was closed while it started")
+        except BaseException:
+            await cluster.close()
+            raise
+        cluster.watch(lambda: settings.topics, lambda _: self.worker.routing_due.set())
+        self._other_tasks = [
+            self._spawn(self.worker.membership.run(), "heartbeats"),
+            self._spawn(self._route_forever(), "routing"),
+        ]
+
+    async def _check_broker(self, deadline: float) -> None:
+        channel = await self.cluster.channel(None, self.cluster.remaining(deadline))
+        try:
+            channel.version_of(ApiKey.SHARE_FETCH)
+        except UnsupportedApi:
+            raise unsupported("ShareFetch", "share groups came with Kafka 4.1") from None
+
+    async def commit(self, deadline: float) -> None:
+        """See `ShareConsumer.commit`."""
+        worker = self.worker
+        awaited = [each for session in self._sessions.values() for each in session.unanswered]
+        for session in self._sessions.values():
+            session.flush()
+        while any(awaited):
+            worker.answered.clear()
+            try:
+                async with asyncio.timeout(self.cluster.remaining(deadline)):
+                    await worker.answered.wait()
+            except TimeoutError:
+                raise Timeout(self.cluster.explain("acknowledgements are unanswered")) from None
+        refusal, worker.refusal = worker.refusal, None
+        if refusal is not None:
+            raise refusal
+
+    # --- which session reads which partition
+
+    async def _route_forever(self) -> None:
+        cluster, worker = self.cluster, self.worker
+        refreshed_at = worker.now()
+        while True:
+            if not (is_settled := self._route()) or worker.now() > refreshed_at + _REFRESH_EVERY_S:
+                cluster.refresh_soon()
+                refreshed_at = worker.now()
+            retry_s = cluster.config.retry_backoff_ms / 1000
+            await worker.routing_due.wait(_LOOK_EVERY_S if is_settled else retry_s)
+
+    def _route(self) -> bool:
+        """Returns whether every assigned partition is read."""
+        cluster, worker = self.cluster, self.worker
+        assigned, now = self._assigned(), worker.now()
+        self.assignment = sorted(each.place for each in assigned)
+        for partition in worker.retry_at.keys() - assigned:
+            worker.recovered(partition)
+        by_leader: dict[int, list[SharePartition]] = {node_id: [] for node_id in self._sessions}
+        for partition in assigned:
+            if worker.retry_at.get(partition, now) <= now:
+                if (leader := cluster.leader(*partition.place)) >= 0:
+                    by_leader.setdefault(leader, []).append(partition)
+                else:
+                    where = describe([partition.place])
+                    worker.back_off(partition, BrokerError(ErrorCode.LEADER_NOT_AVAILABLE, where))
+        for node_id, partitions in by_leader.items():
+            if (session := self._sessions.get(node_id)) is None:
+                session = self._sessions[node_id] = ShareSession(worker, node_id)
+                self._session_tasks.append(self._spawn(session.run(), f"session {node_id}"))
+            if partitions != session.wanted:
+                session.wanted = partitions
+                session.due.set()
+        return sum(map(len, by_leader.values())) == len(worker.membership.assignment)
+
+    def _assigned(self) -> list[SharePartition]:
+        """The member's partitions, as far as metadata names them."""
+        names = {}
+        for name in self.worker.settings.topics:
+            if (info := self.cluster.topics.get(name)) is None:
+                continue
+            if not info.error_code:
+                names[info.topic_id] = name
+            elif not info.error_code.retriable:
+                self.worker.errors.report("reading a topic", BrokerError(info.error_code, name))
+        return [
+            SharePartition(topic_id, TopicPartition(names[topic_id], index))
+            for topic_id, index in self.worker.membership.assignment
+            if topic_id in names
+        ]
+
+    # --- tasks and the end
+
+    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
+        def ended(task: asyncio.Task[None]) -> None:
+            if task.cancelled() and self._closing is None:
+                self.worker.errors.cancelled(name)
+
+        task = self._scope.spawn(work, name)
+        task.add_done_callback(ended)
+        return task
+
+    def _task_failed(self, name: str, failure: BaseException) -> None:
+        self.worker.is_acquiring = False
+        self.worker.errors.fail(name.partition("/")[2], failure)
+
+    async def close(self, timeout_s: float) -> None:
+        """See `ShareConsumer.close`. It runs in a task of its own, so once, whoever asks."""
+        if self._closing is None:
+            self.reader.close()
+            self._closing = self._scope.spawn(self._close(timeout_s), "closing")
+        try:
+            await shared_result(self._closing)
+        except asyncio.CancelledError:
+            await self._disconnect()
+            raise
+
+    async def _close(self, timeout_s: float) -> None:
+        cluster, deadline = self.cluster, self.cluster.deadline(timeout_s)
+        try:
+            for task in self._other_tasks:
+                task.cancel()
+            for session in self._sessions.values():
+                session.close()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline):
+                    if tasks := [*self._other_tasks, *self._session_tasks]:
+                        await asyncio.wait(tasks)
+            if any(session.unanswered for session in self._sessions.values()):
+                self.worker.not_acknowledged(Timeout(cluster.explain("closed before the answer")))
+            await self.worker.membership.leave(deadline)
+        except ClientError as error:
+            logger.warning("group %s: not left in order: %s", self.worker.settings.group, error)
+        finally:
+            await self._disconnect()
+
+    async def _disconnect(self) -> None:
+        self.worker.answered.set()
+        await self.cluster.close()
+        await self._scope.close()

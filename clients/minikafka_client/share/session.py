@@ -1,0 +1,292 @@
+"""A share session with one broker: ShareFetch and ShareAcknowledge, one at a time.
+
+Both count the same epoch, so nothing can be acknowledged while a fetch waits. Records are fetched
+only while a reader waits for them: each one that is acquired uses up one of its deliveries.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Collection, Iterable
+from math import inf
+from typing import Final, TypeVar
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import share_acknowledge, share_fetch
+from minikafka.protocol.messages.share_acknowledge import ShareAcknowledgeResponse
+from minikafka.protocol.messages.share_fetch import ShareFetchResponse
+from minikafka_client.errors import BrokerError, ClientError
+from minikafka_client.fetched import by_topic, describe
+from minikafka_client.share.batches import AcknowledgeType, acknowledgement_ranges, read_acquired
+from minikafka_client.share.holdings import Acknowledgements, Locks, SharePartition
+from minikafka_client.share.worker import Worker
+from minikafka_client.wakeup import Wakeup
+
+logger = logging.getLogger(__name__)
+
+R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
+
+_OPEN_EPOCH: Final = 0
+_CLOSE_EPOCH: Final = -1
+_LAST_EPOCH: Final = 2**31 - 1
+_LINGER_S: Final = 0.05
+"""How long acknowledgements wait for a fetch to take them along: each request costs a write."""
+_FIRST_WAIT_S: Final = 0.25
+
+
+class ShareSession:
+    """Owns the session's epoch, its partitions as the broker knows them, and its locks."""
+
+    def __init__(self, worker: Worker, node_id: int) -> None:
+        self.due = Wakeup()
+        self.locks = Locks(self._note_pending)
+        self.wanted: Collection[SharePartition] = ()
+        """The assigned partitions that this broker leads."""
+        self.is_fetching = False
+        self._worker = worker
+        self._cluster = worker.cluster
+        self._node_id = node_id
+        self._epoch = _OPEN_EPOCH
+        self._partitions: set[SharePartition] = set()
+        self._send_at = inf
+        self._in_flight: Acknowledgements = {}
+        self._is_closing = False
+        self._has_warned = False
+
+    @property
+    def unanswered(self) -> list[Acknowledgements]:
+        """The acknowledgements that wait or are on their way. Each is emptied when answered."""
+        return [each for each in (self._in_flight, self.locks.pending) if each]
+
+    def flush(self) -> None:
+        """Send the acknowledgements that wait without delay."""
+        self._send_at = 0.0
+        self.due.set()
+
+    def close(self) -> None:
+        """Let `run` send the last acknowledgements, give back all else, and return."""
+        self._is_closing = True
+        self.due.set()
+
+    async def run(self) -> None:
+        """Serve until `close`."""
+        worker, locks, backoff = self._worker, self.locks, self._cluster.backoff()
+        what = f"requests to broker {self._node_id}"
+        while not self._is_closing:
+            now = worker.now()
+            due_at = min(self._send_at if locks.pending else inf, locks.renewal_due)
+            try:
+                if locks.renewal_due <= now:
+                    await self._renew(now)
+                elif worker.demand and self.wanted:
+                    await self._fetch(worker.demand)
+                elif due_at <= now:
+                    await self._acknowledge(self._take_pending(), self._epoch)
+                else:
+                    worker.trouble.clear(what)
+                    await self.due.wait(None if due_at == inf else due_at - now)
+                    continue
+            except ClientError as error:
+                self._lose(error)
+                worker.failed(what, error)
+                await asyncio.sleep(backoff.next_delay_s())
+            else:
+                worker.trouble.clear(what)
+                backoff.reset()
+        if self._epoch != _OPEN_EPOCH:
+            try:
+                await self._acknowledge(self._take_pending(), _CLOSE_EPOCH)
+            except ClientError as error:
+                self._lose(error)
+
+    def _note_pending(self) -> None:
+        self._send_at = self._worker.now() + _LINGER_S
+        self.due.set()
+
+    def _take_pending(self) -> Acknowledgements:
+        self._in_flight = self.locks.take_pending()
+        return self._in_flight
+
+    # --- requests
+
+    async def _fetch(self, max_records: int) -> None:
+        worker, settings, wanted = self._worker, self._worker.settings, set(self.wanted)
+        told = self._take_pending()
+        named = (wanted - self._partitions).union(told)
+        forgotten = (self._partitions | named) - wanted
+        # Locks cannot be renewed during the wait.
+        longest_s = _FIRST_WAIT_S if self.locks.duration_s == inf else self.locks.duration_s / 4
+        wait_ms = min(settings.fetch_max_wait_ms, int(1000 * longest_s))
+        request = share_fetch.ShareFetchRequest(
+            group_id=settings.group,
+            member_id=worker.member_id,
+            share_session_epoch=self._epoch,
+            max_wait_ms=wait_ms,
+            min_bytes=settings.fetch_min_bytes,
+            max_bytes=settings.fetch_max_bytes,
+            max_records=max_records,
+            batch_size=max_records,
+            share_acquire_mode=settings.acquire_mode,
+            topics=_fetch_topics(named, told),
+            forgotten_topics_data=[
+                share_fetch.ForgottenTopic(topic_id=topic_id, partitions=indexes)
+                for topic_id, indexes in by_topic(_by_id(forgotten)).items()
+            ],
+        )
+        self.is_fetching = True
+        try:
+            answer = await self._ask(request, ShareFetchResponse, wait_ms / 1000)
+        finally:
+            self.is_fetching = False
+            worker.readable.set()
+        self._partitions = wanted
+        self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
+        known = _by_id(wanted | forgotten)
+        for topic in answer.responses:
+            for data in topic.partitions:
+                if (partition := known.get((topic.topic_id, data.partition_index))) is not None:
+                    self._receive(partition, data)
+        self._answered()
+
+    def _receive(self, partition: SharePartition, data: share_fetch.PartitionData) -> None:
+        worker, where = self._worker, describe([partition.place])
+        if data.acknowledge_error_code:
+            error = BrokerError(data.acknowledge_error_code, where, data.acknowledge_error_message)
+            worker.not_acknowledged(error)
+        if data.error_code:
+            worker.back_off(partition, BrokerError(data.error_code, where, data.error_message))
+            return
+        worker.recovered(partition)
+        if data.acquired_records:
+            acquired = read_acquired(partition.place, data, check_crcs=worker.settings.check_crcs)
+            worker.holdings.add(self.locks, partition, acquired.records, worker.now())
+            worker.received.value += len(acquired.records)
+            for offset, kind in acquired.others.items():
+                self.locks.tell(partition, offset, kind)
+            if acquired.error is not None:
+                worker.back_off(partition, acquired.error)
+
+    async def _acknowledge(self, told: Acknowledgements, epoch: int) -> None:
+        for error in (await self._send(told, epoch)).values():
+            self._worker.not_acknowledged(error)
+        self._answered()
+
+    async def _renew(self, now: float) -> None:
+        """In a request of its own, because a refusal concerns all that is said of a partition."""
+        locks = self.locks
+        if not (due := locks.take_renewals(now)):
+            return
+        told: Acknowledgements = {}
+        for held in due:
+            told.setdefault(held.partition, {})[held.record.offset] = AcknowledgeType.RENEW
+        try:
+            refusals = await self._send(told, self._epoch, is_renewal=True)
+        except BrokerError as error:
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:  # before Kafka 4.2
+                raise
+            refusals = dict.fromkeys(told, error)
+        for held in due:
+            if held.partition not in refusals and locks.is_locked(held, now):
+                locks.lock(held, self._worker.now())
+        if refusals and not self._has_warned:
+            logger.warning("locks are not renewed: %s", next(iter(refusals.values())))
+        self._has_warned = bool(refusals)
+
+    async def _send(
+        self, told: Acknowledgements, epoch: int, *, is_renewal: bool = False
+    ) -> dict[SharePartition, BrokerError]:
+        """One ShareAcknowledge; returns the partitions that refuse. Raises ClientError."""
+        request = share_acknowledge.ShareAcknowledgeRequest(
+            group_id=self._worker.settings.group,
+            member_id=self._worker.member_id,
+            share_session_epoch=epoch,
+            is_renew_ack=is_renewal,
+            topics=_acknowledge_topics(told),
+        )
+        answer = await self._ask(request, ShareAcknowledgeResponse, 0)
+        if answer.acquisition_lock_timeout_ms > 0:
+            self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
+        known = _by_id(told)
+        return {
+            partition: BrokerError(each.error_code, describe([partition.place]), each.error_message)
+            for topic in answer.responses
+            for each in topic.partitions
+            if each.error_code and (partition := known.get((topic.topic_id, each.partition_index)))
+        }
+
+    async def _ask(
+        self,
+        request: share_fetch.ShareFetchRequest | share_acknowledge.ShareAcknowledgeRequest,
+        response: type[R],
+        wait_s: float,
+    ) -> R:
+        cluster = self._cluster
+        timeout_s = cluster.config.request_timeout_s + wait_s
+        answer = await cluster.ask(
+            self._node_id, request, response, cluster.deadline(timeout_s), patience_s=timeout_s
+        )
+        if answer.error_code:
+            where = f"group {request.group_id} at broker {self._node_id}"
+            raise BrokerError(answer.error_code, where, answer.error_message)
+        self._epoch = self._epoch % _LAST_EPOCH + 1
+        return answer
+
+    def _answered(self) -> None:
+        self._in_flight.clear()
+        self._worker.answered.set()
+
+    def _lose(self, cause: ClientError) -> None:
+        """Begin anew. With the end of the connection the broker releases what was held."""
+        if self.unanswered:
+            self._worker.not_acknowledged(cause)
+        if (self.locks or self.unanswered) and (channel := self._cluster.connected(self._node_id)):
+            channel.close("its share session has ended")
+        self._epoch, self._partitions = _OPEN_EPOCH, set()
+        self.locks.lose_all()
+        self.locks.take_pending().clear()
+        self._answered()
+
+
+def _by_id(partitions: Iterable[SharePartition]) -> dict[tuple[UUID, int], SharePartition]:
+    return {(each.topic_id, each.place.partition): each for each in partitions}
+
+
+def _fetch_topics(
+    named: Iterable[SharePartition], told: Acknowledgements
+) -> list[share_fetch.FetchTopic]:
+    topics: dict[UUID, list[share_fetch.FetchPartition]] = {}
+    for each in named:
+        batches = [
+            share_fetch.AcknowledgementBatch(
+                first_offset=first, last_offset=last, acknowledge_types=[kind]
+            )
+            for first, last, kind in acknowledgement_ranges(told.get(each, {}))
+        ]
+        topics.setdefault(each.topic_id, []).append(
+            share_fetch.FetchPartition(
+                partition_index=each.place.partition, acknowledgement_batches=batches
+            )
+        )
+    return [share_fetch.FetchTopic(topic_id=key, partitions=each) for key, each in topics.items()]
+
+
+def _acknowledge_topics(told: Acknowledgements) -> list[share_acknowledge.AcknowledgeTopic]:
+    topics: dict[UUID, list[share_acknowledge.AcknowledgePartition]] = {}
+    for each, types in told.items():
+        batches = [
+            share_acknowledge.AcknowledgementBatch(
+                first_offset=first, last_offset=last, acknowledge_types=[kind]
+            )
+            for first, last, kind in acknowledgement_ranges(types)
+        ]
+        topics.setdefault(each.topic_id, []).append(
+            share_acknowledge.AcknowledgePartition(
+                partition_index=each.place.partition, acknowledgement_batches=batches
+            )
+        )
+    return [
+        share_acknowledge.AcknowledgeTopic(topic_id=key, partitions=each)
+        for key, each in topics.items()
+    ]

@@ -1,0 +1,47 @@
+"""The share consumer's options after they have been checked; durations in ms."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from minikafka_client.config import at_least
+from minikafka_client.errors import ConfigError
+from minikafka_client.serialization.records import RecordDeserializer
+
+ACKNOWLEDGEMENT_MODES: Final = {"implicit": True, "explicit": False}
+"""Whether a loop accepts the record that it leaves behind."""
+ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
+"""KIP-1206."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShareSettings:
+    """See `ShareConsumer`. Raises ConfigError."""
+
+    group: str
+    topics: tuple[str, ...]
+    start: str | None
+    is_implicit: bool
+    acquire_mode: int
+    max_records: int
+    max_hold_ms: float
+    fetch_max_wait_ms: int
+    fetch_min_bytes: int
+    fetch_max_bytes: int
+    check_crcs: bool
+    rack: str | None
+    deserializer: RecordDeserializer | None
+
+    def __post_init__(self) -> None:
+        group: object = self.group
+        if not (group and isinstance(group, str) and self.topics):
+            raise ConfigError("a share consumer needs a group and topics; patterns do not exist")
+        start = self.start
+        if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
+            raise ConfigError(f"start is {start!r}: 'earliest', 'latest' or 'by_duration:PT1H'")
+        at_least("max_records", self.max_records, 1)
+        at_least("max_hold_ms", self.max_hold_ms, 0)
+        at_least("fetch_max_wait_ms", self.fetch_max_wait_ms, 0)
+        at_least("fetch_min_bytes", self.fetch_min_bytes, 0)
+        at_least("fetch_max_bytes", self.fetch_max_bytes, 1)

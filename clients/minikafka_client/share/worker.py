@@ -1,0 +1,84 @@
+"""What the sessions and the readers of a started share consumer have in common."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from minikafka_client.cluster import Cluster
+from minikafka_client.consumer.error_queue import ErrorQueue
+from minikafka_client.errors import ClientError
+from minikafka_client.fetched import describe
+from minikafka_client.share.holdings import Holdings, SharePartition
+from minikafka_client.share.membership import ShareMembership
+from minikafka_client.share.settings import ShareSettings
+from minikafka_client.share.trouble import Trouble
+from minikafka_client.wakeup import Wakeup
+
+logger = logging.getLogger(__name__)
+
+
+class Worker:
+    """Owns the records that are held, the readers' demand for more, and what has gone wrong."""
+
+    def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
+        self.cluster = cluster
+        self.settings = settings
+        self.now = asyncio.get_running_loop().time
+        self.holdings = Holdings(settings.max_hold_ms / 1000)
+        self.readable = asyncio.Event()
+        self.answered = asyncio.Event()
+        """Set after each response to acknowledgements."""
+        self.routing_due = Wakeup()
+        self.errors = ErrorQueue(self.readable.set)
+        self.trouble = Trouble(settings.group, self.now)
+        self.membership = ShareMembership(cluster, settings, self.trouble, self.routing_due.set)
+        self.member_id = self.membership.member_id
+        self.asked_count = 0
+        """How many records the waiting readers would take."""
+        self.is_acquiring = True
+        self.retry_at: dict[SharePartition, float] = {}
+        """The partitions whose last fetch has failed."""
+        self.refusal: ClientError | None = None
+        """Why the first acknowledgement since the last commit has failed."""
+        self.received = cluster.metrics.counter("records-consumed-total")
+        self._refused = cluster.metrics.counter("acknowledgements-error-total")
+
+    @property
+    def demand(self) -> int:
+        """How many records the next fetch should acquire."""
+        if not self.is_acquiring or self.holdings.has_waiting:
+            return 0
+        return min(self.asked_count, self.settings.max_records)
+
+    def failed(self, what: str, error: ClientError) -> None:
+        """Requests have failed and will be repeated, with new metadata."""
+        self.trouble.note(what, error)
+        if not error.retriable:
+            self.errors.report(what, error)
+        self.cluster.refresh_soon()
+        self.routing_due.set()
+
+    def back_off(self, partition: SharePartition, error: ClientError) -> None:
+        """Leave a partition out of fetches for a while."""
+        config = self.cluster.config
+        delay_ms = config.retry_backoff_ms if error.retriable else config.retry_backoff_max_ms
+        self.retry_at[partition] = self.now() + delay_ms / 1000
+        self.failed(_fetches(partition), error)
+
+    def recovered(self, partition: SharePartition) -> None:
+        """It was fetched, or is no longer assigned."""
+        if self.retry_at.pop(partition, None) is not None:
+            self.trouble.clear(_fetches(partition))
+
+    def not_acknowledged(self, error: ClientError) -> None:
+        """Some records may come again; the next `commit` raises the first such error."""
+        self._refused.value += 1
+        count = self._refused.value
+        if count & (count - 1) == 0:  # ever more rarely
+            logger.warning("acknowledgements have failed, so records may come again: %s", error)
+        self.refusal = self.refusal or error
+
+
+def _fetches(partition: SharePartition) -> str:
+    return f"fetches of {describe([partition.place])}"

@@ -1,0 +1,117 @@
+"""`ShareService`: returning accepts, raising releases, the last attempt leaves a dead letter."""
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+from harness.broker import RunningBroker
+from harness.queue_stage import QueueStage, queue_staged
+from harness.sdk_topics import committed_records, eventually, new_topic
+
+from minikafka_client import Producer, Retry, ShareRecord
+
+HASTE = Retry(attempts=None, backoff_ms=1, backoff_max_ms=5, give_up_on=(KeyError,))
+
+
+@pytest.fixture
+async def queue(shared_broker: RunningBroker) -> AsyncIterator[QueueStage]:
+    async with queue_staged(shared_broker) as stage:
+        yield stage
+
+
+async def letters(queue: QueueStage, topic: str) -> dict[bytes, tuple[bytes, bytes]]:
+    found = {}
+    for record in await committed_records(queue.broker, topic):
+        facts = dict(record.headers)
+        assert record.value not in found
+        found[record.value] = (facts["dead-letter.attempts"], facts["dead-letter.error.class"])
+    return found
+
+
+async def test_failures_come_again_and_the_last_leaves_a_dead_letter(queue: QueueStage) -> None:
+    await queue.fill(4, {"share.delivery.count.limit": 3})
+    async with Producer(queue.bootstrap) as producer:
+        await producer.send(queue.topic, b"no number")
+    dead, calls = await new_topic(queue.broker), []
+
+    def handle(job: ShareRecord[bytes, int]) -> None:
+        calls.append((job.value, job.delivery_count))
+        if job.value == 1 or (job.value, job.delivery_count) == (2, 1):
+            raise OSError("not now")
+        if job.value == 3:
+            raise KeyError("never")
+
+    service = queue.serve(handle, retry=HASTE, dead_letter_topic=dead)
+    await queue.until_done()
+    assert sorted(calls) == [(0, 1), (1, 1), (1, 2), (1, 3), (2, 1), (2, 2), (3, 1)]
+    assert await letters(queue, dead) == {
+        b"1": (b"3", b"OSError"),
+        b"3": (b"1", b"KeyError"),
+        b"no number": (b"0", b"ValueError"),
+    }
+    assert service.health().healthy
+
+
+async def test_without_a_dead_letter_topic_the_record_is_logged_and_rejected(
+    queue: QueueStage, caplog: pytest.LogCaptureFixture
+) -> None:
+    await queue.fill(2)
+    calls = []
+
+    def handle(job: ShareRecord[bytes, int]) -> None:
+        calls.append(job.value)
+        assert job.value
+
+    service = queue.serve(handle, retry=Retry(attempts=2, backoff_ms=1))
+    await queue.until_done()
+    assert sorted(calls) == [0, 0, 1]
+    assert f"rejected: {queue.topic}-0 at offset 0: attempt 2" in caplog.text
+    assert service.health().state == "running"
+
+
+async def test_a_long_job_is_kept_and_no_other_is_taken_meanwhile(queue: QueueStage) -> None:
+    await queue.fill(2, {"share.record.lock.duration.ms": 2000})
+    entered, finish, calls = asyncio.Event(), asyncio.Event(), []
+
+    async def handle(job: ShareRecord[bytes, int]) -> None:
+        calls.append((job.value, job.delivery_count))
+        entered.set()
+        await finish.wait()
+
+    service = queue.serve(handle, concurrency=1)
+    await entered.wait()
+    async with queue.worker(max_hold_ms=0) as hasty, queue.worker() as witness:
+        # A lock that is taken later than the service's ends meanwhile.
+        assert [each[2] for each in await hasty.next_batch(30_000)] == [1]
+        (second,) = await witness.next_batch(30_000)
+        assert (second.value, second.delivery_count) == (1, 2)
+        witness.accept(second)
+    assert service.health().in_progress == 1
+    finish.set()
+    await queue.until_done()
+    assert calls == [(0, 1)]
+
+
+async def test_a_stop_finishes_what_it_can_and_owes_the_last_delivery_a_letter(
+    queue: QueueStage,
+) -> None:
+    await queue.fill(3, {"share.delivery.count.limit": 2})
+    dead, entered, stopping = await new_topic(queue.broker), [], asyncio.Event()
+
+    async def handle(job: ShareRecord[bytes, int]) -> None:
+        if (job.value, job.delivery_count) == (2, 1):
+            raise OSError("not now")
+        entered.append(job.value)
+        await (stopping if job.value == 0 else asyncio.Event()).wait()
+
+    service = queue.serve(handle, retry=HASTE, dead_letter_topic=dead, drain_timeout_ms=300)
+    await eventually(lambda: len(entered) == 3)
+    service.stop()
+    stopping.set()
+    await queue.tasks[0]
+    assert await letters(queue, dead) == {b"2": (b"2", b"TimeoutError")}
+    async with queue.worker() as worker:
+        (left,) = await worker.next_batch(30_000)
+        assert (left.value, left.delivery_count) == (1, 2)
+        worker.accept(left)
+    await queue.until_done()
