@@ -70,6 +70,7 @@ class LogDirectories:
         self._directories: list[LogDirectory] = []
         self._unformatted: dict[str, MetaProperties] = {}
         self._replicas: ReplicaManager | None = None
+        self._maintenance: Maintenance | None = None
         self._cleaner: LogCleaner | None = None
         self._is_ending = False
 
@@ -153,14 +154,15 @@ class LogDirectories:
         """Begin retention, checkpoints and cleaning."""
         replicas = self._replicas
         assert replicas is not None, "they are loaded first"
-        Maintenance(
+        self._maintenance = Maintenance(
             settings=self._settings,
             replicas=replicas,
             purgatory=self._purgatory,
             wall_clock=self._wall_clock,
             age_clock=self._age_clock,
             scope=self._scope,
-        ).start()
+        )
+        self._maintenance.start()
         self._cleaner = LogCleaner(
             settings=self._settings,
             replicas=replicas,
@@ -173,8 +175,10 @@ class LogDirectories:
         self._cleaner.start()
 
     async def stop_background_tasks(self) -> None:
-        """Stop cleaning; directories that fail from now on are not reported."""
+        """Stop retention and cleaning; directories that fail from now on are not reported."""
         self._is_ending = True
+        if self._maintenance is not None:
+            self._maintenance.stop()
         if self._cleaner is not None:
             await self._cleaner.stop()
 

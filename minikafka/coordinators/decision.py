@@ -6,11 +6,14 @@ So each response names the waiter that it is for; waiters that are not named go 
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.types import Message
 from minikafka.replicated import decision
+
+TOMBSTONES_AT_ONCE: Final = 1000
+"""A shard may stop at so many for deleted topics, and is then asked again."""
 
 
 class CurrentTime(NamedTuple):
@@ -51,17 +54,22 @@ Answer = tuple[Waiter, Any]
 class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
     """Records, and answers to any number of waiters; filled while an operation is decided."""
 
-    __slots__ = ("producer",)
+    __slots__ = ("log_lines", "producer")
 
     def __init__(self) -> None:
         super().__init__([], [])
         self.producer: tuple[int, int] | None = None
         """(id, epoch) of the producer of whose transaction the records are a part."""
+        self.log_lines: tuple[tuple[str, tuple[object, ...]], ...] = ()
 
     @property
     def answers(self) -> list[Answer]:
         """Whom to answer, and what; without records, when everything before is committed."""
         return self.response
+
+    def log(self, template: str, *arguments: object) -> None:
+        """Have a line logged when the records are written; as `Logger.info` takes it."""
+        self.log_lines += ((template, arguments),)
 
     def answer(self, waiter: Waiter, response: Any) -> None:
         """Answer `waiter` when the records are committed."""

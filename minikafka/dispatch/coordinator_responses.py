@@ -10,8 +10,10 @@ from typing import Any, cast
 
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import Refusal, respond
+from minikafka.dispatch.long_responses import respond_in_slices
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.types import Message, Struct
+from minikafka.runtime.slices import Steps
 
 
 class PendingResponse:
@@ -68,6 +70,21 @@ class CombinedResponse(PendingResponse):
         self._missing -= 1
         if not self._missing:
             self.answer(self._combine(self._parts))
+
+
+class LongResponse(CombinedResponse):
+    """The same for a request that may name every group there is: it is encoded in slices."""
+
+    __slots__ = ()
+
+    def answer(self, response: Struct) -> None:
+        """Send the response."""
+
+        def combined() -> Steps[Message]:
+            yield
+            return cast("Message", response)
+
+        respond_in_slices(self._context, self._request, combined(), self._refusal)
 
 
 class PartialResponse:

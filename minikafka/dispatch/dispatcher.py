@@ -7,13 +7,14 @@ quotas, a `Throttler` stands between the two.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Generator, Mapping
 from functools import partial
 from struct import error as StructError
 from typing import Any
 
 from minikafka.dispatch.context import ControllerContext, NodeContext, RequestContext
 from minikafka.dispatch.handlers import Api, error_response, respond
+from minikafka.dispatch.long_responses import respond_in_slices
 from minikafka.dispatch.request_header import read_client_id, unpack_fixed
 from minikafka.dispatch.throttling import Throttler
 from minikafka.network.exchange import Exchange
@@ -110,7 +111,11 @@ class Dispatcher:
             result = error_response(context, request, api.refusal, error)
         if isinstance(result, Message):
             respond(context, request, result, api.refusal)
-        elif result is not None:
+        elif result is None:
+            return
+        elif isinstance(result, Generator):
+            respond_in_slices(context, request, result, api.refusal)
+        else:
             waiting = self._await(api, context, request, result)
             self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
 
@@ -122,8 +127,8 @@ class Dispatcher:
             result = api.handler(context, request)
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
-        assert not isinstance(result, Awaitable), "coordinators and leaders answer without tasks"
         if result is not None:
+            assert isinstance(result, Message), "coordinators and leaders answer without tasks"
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:

@@ -1,7 +1,8 @@
 """How the handler of an API is declared, and what becomes of the errors it raises.
 
 A handler takes `(context, request message)` and returns the response message, an awaitable of one,
-or None when it answers the exchange itself (Produce with acks=0, a parked Fetch).
+or None when it answers the exchange itself (Produce with acks=0, a parked Fetch). One whose work
+grows with the cluster is a generator, which yields after each item and returns the same (ADR 41).
 `KafkaError` becomes the response's error code in the dispatcher (the whole request) or in
 `per_item` (one topic, partition or group) and nowhere else. Whatever else a handler raises is a
 fault of ours: `error_response` logs it with its traceback and answers UNKNOWN_SERVER_ERROR in the
@@ -33,11 +34,12 @@ from minikafka.protocol.apis import (
 from minikafka.protocol.codec import decoder, encoder
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.types import Message
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 logger = logging.getLogger("minikafka.api")
 
-Result = Message | Awaitable[Message | None] | None
+Result = Message | Awaitable[Message | None] | Steps[Message | None] | None
 Handler = Callable[[Any, Any], Result]
 """Takes a `RequestContext`, on the controller's listener a `ControllerContext`; what is served on
 both takes their common `NodeContext`."""
@@ -116,6 +118,19 @@ def per_item(
             answers.append(serve(item))
         except KafkaError as error:
             answers.append(refuse(item, error))
+    return answers
+
+
+def per_item_in_steps(
+    items: Iterable[Item],
+    serve: Callable[[Item], Answer],
+    refuse: Callable[[Item, KafkaError], Answer],
+) -> Steps[list[Answer]]:
+    """As `per_item`, for requests that may name all that there is."""
+    answers: list[Answer] = []
+    for item in items:
+        answers += per_item((item,), serve, refuse)
+        yield
     return answers
 
 

@@ -17,7 +17,7 @@ from minikafka.log.log_loader import load
 from minikafka.log.producers.recovery import rebuild_producers
 from minikafka.log.reading import LogReader
 from minikafka.log.recovery import LoadedLog
-from minikafka.log.retention import deletable_count
+from minikafka.log.retention import deletable_counts
 from minikafka.log.segment import Segment
 from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.log.segments import LogSegments
@@ -244,8 +244,12 @@ class PartitionLog:
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Apply retention; returns how many segments went. Their files go with `segments.purge`."""
+        return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
+
+    def apply_retention(self, wall_ms: int, high_watermark: int, max_count: int) -> dict[str, int]:
+        """The same for at most `max_count` segments; how many went for which reason."""
         segments = self.segments
-        count = deletable_count(
+        counts = deletable_counts(
             segments.all,
             disk=self._disk,
             settings=segments.settings,
@@ -253,15 +257,16 @@ class PartitionLog:
             log_end_offset=self.log_end_offset,
             high_watermark=high_watermark,
             wall_ms=wall_ms,
+            max_count=max_count,
         )
-        if count:
+        if count := sum(counts.values()):
             if count == len(segments.all):
                 self.roll(wall_ms)
             segments.wall_ms = wall_ms
             segments.delete_oldest(count)
             self._snapshots.delete_below(segments.base_offsets[0])
             self.advance_log_start(segments.base_offsets[0])
-        return count
+        return counts
 
     # -- durability -------------------------------------------------------------------------------
 

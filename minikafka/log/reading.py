@@ -16,6 +16,7 @@ from minikafka.log.segments import LogSegments
 from minikafka.log.transaction_index import AbortedTransaction
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.slices import Steps
 
 
 class LogRead:
@@ -162,16 +163,37 @@ class LogReader:
     def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
         """Aborted transactions that overlap [from, to), in no order that readers may rely on."""
         found: list[AbortedTransaction] = []
-        for segment in self._segments.from_offset(from_offset):
+        for segment in self._segments.with_aborted_transactions(from_offset):
             entries = verified_aborted_transactions(self._segments.all, segment, self._snapshots)
             first = bisect_left(entries, from_offset, key=attrgetter("last_offset"))
-            for entry in entries[first:]:
+            for at in range(first, len(entries)):
+                entry = entries[at]
                 if entry.first_offset < to_offset:
                     found.append(entry)
                 if entry.last_stable_offset >= to_offset:
                     # What was aborted later began at or after this.
                     return found
         return found
+
+    def load_timestamps(self, until: int | None) -> Steps[None]:
+        """Read the times of the segments that a search for `until` (ms) passes, or of all.
+
+        After a start none is known, and each takes a few reads: a search does them here, in steps.
+        """
+        segments, at = self._segments.all, 0
+        while at < len(segments):
+            segment = segments[at]
+            if not segment.has_timestamps:
+                segment.load_timestamps()
+                if segment is not self._segments.active:
+                    segment.forget_indexes()
+                yield
+                if self._segments.all is not segments:
+                    segments, at = self._segments.all, 0
+                    continue
+            if until is not None and segment.largest.timestamp >= until:
+                return
+            at += 1
 
     def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
         """The first record at or after `timestamp` (ms), below `max_offset`."""

@@ -13,7 +13,7 @@ from minikafka.runtime.disk import Disk
 from minikafka.settings.topic import TopicSettings
 
 
-def deletable_count(
+def deletable_counts(
     segments: Sequence[Segment],
     *,
     disk: Disk,
@@ -22,46 +22,48 @@ def deletable_count(
     log_end_offset: int,
     high_watermark: int,
     wall_ms: int,
-) -> int:
-    """How many segments, counted from the oldest, are to be deleted.
+    max_count: int,
+) -> dict[str, int]:
+    """How many segments, counted from the oldest, are to be deleted, by the reason why.
 
     In Kafka's order: those wholly below the log start offset (whatever the cleanup policy), then by
-    `retention.bytes`, then by `retention.ms`.
+    `retention.bytes`, then by `retention.ms`. At most `max_count` in all.
     """
-    ends = [segment.base_offset for segment in segments[1:]] + [log_end_offset]
+    ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
+    counts: dict[str, int] = {}
 
-    def oldest(count: int, may_go: Callable[[Segment, int], bool]) -> int:
-        while count < len(segments):
+    def take(reason: str, may_go: Callable[[Segment, int], bool]) -> None:
+        for count in range(sum(counts.values()), min(len(segments), max_count)):
             segment, end = segments[count], ends[count]
             is_empty_active = count == len(segments) - 1 and segment.size == 0
             if is_empty_active or end > high_watermark or not may_go(segment, end):
                 break
-            count += 1
-        return count
+            counts[reason] = counts.get(reason, 0) + 1
 
     def below_log_start(segment: Segment, end: int) -> bool:
         return segment is not segments[-1] and end <= log_start_offset
 
-    count = oldest(0, below_log_start)
+    take("they are below the log start offset", below_log_start)
     if "delete" not in settings.cleanup_policy:
-        return count
+        return counts
     if settings.retention_bytes >= 0:
-        surplus = sum(segment.size for segment in segments[count:]) - settings.retention_bytes
+        kept = segments[sum(counts.values()) :]
+        surplus = sum(segment.size for segment in kept) - settings.retention_bytes
 
         def beyond_size(segment: Segment, end: int) -> bool:
             nonlocal surplus
             surplus -= segment.size
             return surplus >= 0
 
-        count = oldest(count, beyond_size)
+        take(f"the log exceeds retention.bytes={settings.retention_bytes}", beyond_size)
     if settings.retention_ms >= 0:
 
         def too_old(segment: Segment, end: int) -> bool:
             newest_ms = max(largest_timestamp(disk, segment), segment.written_ms)
             return wall_ms - newest_ms > settings.retention_ms
 
-        count = oldest(count, too_old)
-    return count
+        take(f"they are older than retention.ms={settings.retention_ms}", too_old)
+    return counts
 
 
 def largest_timestamp(disk: Disk, segment: Segment) -> int:

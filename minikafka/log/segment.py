@@ -39,7 +39,6 @@ class Segment:
 
     __slots__ = (
         "_file",
-        "_has_timestamps",
         "_index",
         "_time_index",
         "base_offset",
@@ -47,6 +46,7 @@ class Segment:
         "created_ms",
         "files",
         "first_timestamp",
+        "has_timestamps",
         "index_entries_max",
         "indexes_written",
         "is_corruption_logged",
@@ -84,7 +84,7 @@ class Segment:
         self.bytes_since_index_entry = 0
         self.largest = NO_TIME_ENTRY
         self.first_timestamp = self.written_ms = NO_TIMESTAMP
-        self._has_timestamps = size == 0
+        self.has_timestamps = size == 0
         # So many bytes were there when the log was opened. `integrity` has verified the headers of
         # those between two positions; the next batch must not begin before `verified_next_offset`.
         self.preexisting_bytes = size
@@ -151,8 +151,8 @@ class Segment:
 
     def load_timestamps(self) -> None:
         """Set `largest` and `first_timestamp`, from the time index and the first batch."""
-        if not self._has_timestamps:
-            self._has_timestamps = True
+        if not self.has_timestamps:
+            self.has_timestamps = True
             timestamp, relative_offset = self.time_index.last()
             self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
             if timestamp >= 0 and not has_time(self, self.largest):
@@ -173,7 +173,7 @@ class Segment:
         self._time_index = TimeIndex()
         self.largest = NO_TIME_ENTRY
         self.first_timestamp = first_timestamp
-        self._has_timestamps = True
+        self.has_timestamps = True
         self.bytes_since_index_entry = 0
         self.indexes_written = False
 

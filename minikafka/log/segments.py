@@ -2,8 +2,8 @@
 how segments come, go and are replaced on disk.
 """
 
-from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from minikafka.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
@@ -38,6 +38,7 @@ class LogSegments:
         "_known_position",
         "_random",
         "_recently_read",
+        "_with_aborted",
         "active",
         "all",
         "base_offsets",
@@ -90,6 +91,8 @@ class LogSegments:
         self.last_batch_epoch = NO_EPOCH
         # Where the last offset asked for lies: (offset, segment, position).
         self._known_position = _NO_POSITION
+        # The places in `all` of the sealed segments with aborted transactions, once asked for.
+        self._with_aborted: list[int] | None = None
 
     # -- finding ----------------------------------------------------------------------------------
 
@@ -107,6 +110,18 @@ class LogSegments:
     def from_offset(self, offset: int) -> list[Segment]:
         """The segment that holds `offset` and all behind it; all if it lies before the first."""
         return self.all[max(0, bisect_right(self.base_offsets, offset) - 1) :]
+
+    def with_aborted_transactions(self, offset: int) -> Iterator[Segment]:
+        """Those of `from_offset` that may have any: most logs have none in a thousand."""
+        places = self._with_aborted
+        if places is None:
+            indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
+            places = [at for at, index in indexes if index.exists or index.is_incomplete]
+            self._with_aborted = places
+        first = bisect_left(places, bisect_right(self.base_offsets, offset) - 1)
+        for at in range(first, len(places)):
+            yield self.all[places[at]]
+        yield self.active
 
     def at(self, offset: int) -> Segment:
         """The segment that holds `offset`; only a few old ones keep their indexes in memory."""

@@ -13,7 +13,7 @@ from typing import Any
 from minikafka.api.admin.dynamic_broker_config import ALL_BROKERS, resource_id
 from minikafka.api.admin.loggers import logger_levels
 from minikafka.dispatch.context import NodeContext
-from minikafka.dispatch.handlers import handles, per_item
+from minikafka.dispatch.handlers import handles, per_item_in_steps
 from minikafka.metadata.image import (
     BROKER_LOGGER_RESOURCE,
     BROKER_RESOURCE,
@@ -32,6 +32,7 @@ from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsResult,
     DescribeConfigsSynonym,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import DESCRIBE_CONFIGS, right_on_configs
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.describe import (
@@ -62,7 +63,7 @@ def refuse_configs(
 @handles(ApiKey.DESCRIBE_CONFIGS, refusal=refuse_configs, checks=DESCRIBE_CONFIGS)
 def describe_configs(
     context: NodeContext, request: DescribeConfigsRequest
-) -> DescribeConfigsResponse:
+) -> Steps[DescribeConfigsResponse]:
     """Describe each resource; raises `KafkaError` 42 when the type of one does not exist."""
     if any(resource.resource_type not in _DESCRIBE for resource in request.resources):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -87,7 +88,8 @@ def describe_configs(
             resource_type=kind, resource_name=name, configs=described[same]
         )
 
-    return DescribeConfigsResponse(results=per_item(request.resources, describe, _failed))
+    results = yield from per_item_in_steps(request.resources, describe, _failed)
+    return DescribeConfigsResponse(results=results)
 
 
 def _config(entry: ConfigEntry, request: DescribeConfigsRequest) -> DescribeConfigsResourceResult:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.handlers import handles, per_item
+from minikafka.dispatch.handlers import handles
 from minikafka.log.directory import LogDirectory
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -27,6 +27,7 @@ from minikafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 _WITH_TOP_LEVEL_ERROR = 3
@@ -47,7 +48,7 @@ def refuse_description(
 @handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
 def describe_log_dirs(
     context: RequestContext, request: DescribeLogDirsRequest
-) -> DescribeLogDirsResponse:
+) -> Steps[DescribeLogDirsResponse]:
     """Every log directory with the partitions asked for (null: all) that lie in it."""
     wanted = (
         None
@@ -59,22 +60,20 @@ def describe_log_dirs(
         for directory in context.services.replicas.log_manager.online_directories
     }
 
-    def describe(path: str) -> DescribeLogDirsResult:
-        directory = online.get(path)
-        if directory is None:
-            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
-        return _describe(context, directory, wanted)
-
+    response = DescribeLogDirsResponse()
     # A directory that has failed is still one of the broker's.
-    paths = dict.fromkeys([*online, *context.services.settings.log_dirs])
-    return DescribeLogDirsResponse(results=per_item(paths, describe, _failed))
+    for path in dict.fromkeys([*online, *context.services.settings.log_dirs]):
+        result = (yield from _describe(context, online[path], wanted)) if path in online else None
+        response.results.append(result or _failed(path, KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)))
+    return response
 
 
 def _describe(
     context: RequestContext, directory: LogDirectory, wanted: set[tuple[str, int]] | None
-) -> DescribeLogDirsResult:
+) -> Steps[DescribeLogDirsResult | None]:
+    """None if the directory does not answer."""
     topics: dict[str, DescribeLogDirsTopic] = {}
-    for (topic, index), log in directory.logs.items():
+    for (topic, index), log in directory.logs.copy().items():
         if wanted is not None and (topic, index) not in wanted:
             continue
         described = topics.setdefault(topic, DescribeLogDirsTopic(name=topic))
@@ -85,6 +84,7 @@ def _describe(
                 offset_lag=_offset_lag(context, topic, index),
             )
         )
+        yield
     for future in context.services.replicas.alter_log_dirs:
         partition, copied = future.partition, future.log
         key = partition.topic, partition.index
@@ -100,8 +100,8 @@ def _describe(
             )
     try:
         total_bytes, usable_bytes = directory.space()
-    except OSError as error:
-        raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+    except OSError:
+        return None
     broker = context.services.image.brokers.get(context.services.node_id)
     cordoned = (broker.cordoned_log_dirs or []) if broker is not None else []
     return DescribeLogDirsResult(

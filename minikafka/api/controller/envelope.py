@@ -8,7 +8,7 @@ it; any other error is inside, where the client expects it.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Generator
 from ipaddress import ip_address
 from struct import Struct
 
@@ -99,6 +99,7 @@ async def _serve(api: Api, context: ControllerContext, request: Message) -> Enve
     response: Message | None
     try:
         result = api.handler(context, request)
+        assert not isinstance(result, Generator), "nothing that is forwarded goes in slices"
         response = result if result is None or isinstance(result, Message) else await result
     except KafkaError as error:
         if error.code is ErrorCode.NOT_CONTROLLER:

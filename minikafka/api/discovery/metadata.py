@@ -15,7 +15,6 @@ refused whether it exists or not.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
 from uuid import UUID
 
 from minikafka.api.authorized_operations import cluster_operations
@@ -35,7 +34,7 @@ from minikafka.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 from minikafka.protocol.types import ZERO_UUID, EncodedArray
-from minikafka.runtime.tasks import yield_to_loop
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.caller import Caller
 from minikafka.security.authorizer.rights import Right
 
@@ -72,7 +71,7 @@ def refuse_metadata(
 )
 def metadata(
     context: RequestContext, request: MetadataRequest
-) -> MetadataResponse | Awaitable[MetadataResponse]:
+) -> MetadataResponse | Steps[MetadataResponse]:
     """Describe the brokers on the client's listener and the topics asked for.
 
     Raises `KafkaError` 42 for topic ids before v12, -1 for a topic with neither name nor id.
@@ -84,9 +83,9 @@ def metadata(
     if not next(steps, False):
         return _response(context, request, topics.view, topics.encode(answers))
 
-    async def respond_when_prepared() -> MetadataResponse:
+    def respond_when_prepared() -> Steps[MetadataResponse]:
         for _ in steps:
-            await yield_to_loop()
+            yield
         # The response is of one moment: what has changed meanwhile is encoded now.
         current = TopicMetadata(context, with_operations)
         encoded = current.encode(_topics(context, request))

@@ -5,12 +5,14 @@ Each broker knows the groups that it coordinates; administrators ask all of them
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from minikafka.api.coordinator_listing import answer_with_all
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.coordinator_responses import CombinedResponse
-from minikafka.dispatch.handlers import handles, refuse_with_error_code
+from minikafka.dispatch.coordinator_responses import LongResponse
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import KafkaError
@@ -29,7 +31,7 @@ from minikafka.protocol.messages.list_groups import (
     ListGroupsRequest,
     ListGroupsResponse,
 )
-from minikafka.protocol.types import Message
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
@@ -40,31 +42,25 @@ _MESSAGE_SINCE = 6
 
 
 @handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
-def list_groups(context: RequestContext, request: ListGroupsRequest) -> None:
+def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
     """Every group of this broker that the client may describe, or all if it may describe the
     cluster. All of it fails while one partition is loading.
     """
     caller = context.caller
-    coordinators = list(context.services.groups.contexts())
+    sees_all = caller.may(Right.DESCRIBE_CLUSTER)
 
-    def combine(parts: list[list[ListedGroup] | KafkaError]) -> Message:
-        response = ListGroupsResponse()
-        for part in parts:
-            if isinstance(part, KafkaError):
-                return refuse_with_error_code(context, request, part)
-            response.groups.extend(part)
-        if not caller.may(Right.DESCRIBE_CLUSTER):
-            response.groups = [
-                g for g in response.groups if caller.may(Right.DESCRIBE_GROUP, g.group_id)
-            ]
-        return response
+    def of_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
+        for group in shard.list_groups(request.states_filter, request.types_filter):
+            yield group if sees_all or caller.may(Right.DESCRIBE_GROUP, group.group_id) else None
 
-    whole = CombinedResponse(context, request, refuse_with_error_code, len(coordinators), combine)
-    for index, coordinator in enumerate(coordinators):
-        coordinator.read(
-            whole.part(index, lambda error: error),
-            lambda shard: shard.list_groups(request.states_filter, request.types_filter),
-        )
+    return answer_with_all(
+        context,
+        request,
+        context.services.groups,
+        element_type=ListedGroup,
+        of_shard=of_shard,
+        make_response=lambda groups: ListGroupsResponse(groups=groups),
+    )
 
 
 def _refuse_description(
@@ -86,31 +82,30 @@ def refuse_descriptions(
 
 
 @handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
-def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> None:
+def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> Steps[None]:
     """Each group by itself."""
     caller = context.caller
 
-    def combine(described: list[DescribedGroup]) -> DescribeGroupsResponse:
-        if request.include_authorized_operations:
-            for group in described:
-                if not group.error_code:
-                    group.authorized_operations = caller.authorized_operations(
-                        ResourceType.GROUP, group.group_id
-                    )
-        return DescribeGroupsResponse(groups=described)
+    def describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
+        group = shard.describe(group_id, context.version)
+        if request.include_authorized_operations and not group.error_code:
+            group.authorized_operations = caller.authorized_operations(ResourceType.GROUP, group_id)
+        return group
 
-    whole = CombinedResponse(context, request, refuse_descriptions, len(request.groups), combine)
+    whole = LongResponse(
+        context,
+        request,
+        refuse_descriptions,
+        len(request.groups),
+        lambda described: DescribeGroupsResponse(groups=described),
+    )
     for index, group_id in enumerate(request.groups):
         waiter = whole.part(index, partial(_refuse_description, context, group_id))
         if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
             waiter.fail(denial)
         else:
-            query = partial(_describe, group_id, context.version)
-            context.services.groups.read(group_id, waiter, query)
-
-
-def _describe(group_id: str, version: int, shard: GroupCoordinatorShard) -> DescribedGroup:
-    return shard.describe(group_id, version)
+            context.services.groups.read(group_id, waiter, partial(describe, group_id))
+        yield
 
 
 def _refuse_deletion(group_id: str, error: KafkaError) -> DeletableGroupResult:
@@ -127,10 +122,10 @@ def refuse_deletions(
 
 
 @handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
-def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> None:
+def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Steps[None]:
     """Each group by itself; only groups without members can go."""
     wanted = list(dict.fromkeys(request.groups_names))
-    whole = CombinedResponse(
+    whole = LongResponse(
         context,
         request,
         refuse_deletions,
@@ -143,6 +138,7 @@ def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> None
             waiter.fail(denial)
         else:
             context.services.groups.write(group_id, waiter, partial(_delete, group_id, waiter))
+        yield
 
 
 def _delete(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.classic.member import Client
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.coordinator_responses import CombinedResponse, PendingResponse
+from minikafka.dispatch.coordinator_responses import LongResponse, PendingResponse
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.features import GROUP_VERSION
 from minikafka.protocol.acls import ResourceType
@@ -26,6 +26,7 @@ from minikafka.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ def refuse_descriptions(
 )
 def describe_consumer_groups(
     context: RequestContext, request: ConsumerGroupDescribeRequest
-) -> None:
+) -> Steps[None]:
     """Each group by itself."""
     _require_feature(context)
     caller = context.caller
@@ -143,13 +144,14 @@ def describe_consumer_groups(
                     )
         return ConsumerGroupDescribeResponse(groups=described)
 
-    whole = CombinedResponse(context, request, refuse_descriptions, len(request.group_ids), combine)
+    whole = LongResponse(context, request, refuse_descriptions, len(request.group_ids), combine)
     for index, group_id in enumerate(request.group_ids):
         waiter = whole.part(index, partial(_refuse_description, group_id))
         if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
             waiter.fail(denial)
         else:
             context.services.groups.read(group_id, waiter, partial(_describe, caller, group_id))
+        yield
 
 
 def _describe(caller: Caller, group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:

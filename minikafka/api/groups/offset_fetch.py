@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.coordinator_responses import CombinedResponse
+from minikafka.dispatch.coordinator_responses import LongResponse
 from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -26,6 +26,7 @@ from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 from minikafka.protocol.types import ZERO_UUID
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
@@ -48,20 +49,21 @@ def refuse_fetch(
 @handles(
     ApiKey.OFFSET_FETCH, refusal=refuse_fetch, checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC]
 )
-def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> None:
+def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> Steps[None]:
     """Each group by itself."""
     groups = _groups(context, request)
-    whole = CombinedResponse(
+    whole = LongResponse(
         context, request, refuse_fetch, len(groups), partial(_fetch_response, context, request)
     )
     for index, group in enumerate(groups):
         waiter = whole.part(index, partial(_refuse_group, group.group_id))
         if denial := context.caller.denial(Right.DESCRIBE_GROUP, group.group_id):
             waiter.fail(denial)
-            continue
-        refused = _take_refused_topics(context, group)
-        query = partial(_fetch, context, group, request.require_stable, refused)
-        context.services.groups.read(group.group_id, waiter, query)
+        else:
+            refused = _take_refused_topics(context, group)
+            query = partial(_fetch, context, group, request.require_stable, refused)
+            context.services.groups.read(group.group_id, waiter, query)
+        yield
 
 
 def _fetch(

@@ -31,6 +31,7 @@ from minikafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopicResult,
 )
 from minikafka.replication.partition import Partition
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 CONSUMER, DEBUGGING = -1, -2
@@ -84,7 +85,9 @@ def refuse_list_offsets(
 
 
 @handles(ApiKey.LIST_OFFSETS, refusal=refuse_list_offsets, checks=[Right.DESCRIBE_TOPIC])
-def list_offsets(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse:
+def list_offsets(
+    context: RequestContext, request: ListOffsetsRequest
+) -> Steps[ListOffsetsResponse]:
     """Find the offset of a timestamp, or of a special one, in each partition.
 
     An answer names a partition once: one that is asked for twice gets neither offset, but 42.
@@ -100,20 +103,21 @@ def list_offsets(context: RequestContext, request: ListOffsetsRequest) -> ListOf
                 repeated.add((topic.name, wanted.partition_index))
             partitions[wanted.partition_index] = wanted
 
-    def answer(name: str, partitions: dict[int, ListOffsetsPartition]) -> ListOffsetsTopicResponse:
-        if denial := context.caller.denial(Right.DESCRIBE_TOPIC, name):
-            refused = [_failed_offset(wanted, denial) for wanted in partitions.values()]
-            return ListOffsetsTopicResponse(name=name, partitions=refused)
-        return ListOffsetsTopicResponse(
-            name=name,
-            partitions=per_item(
-                partitions.values(),
-                lambda wanted: _offset(context, request, name, wanted, repeated),
-                _failed_offset,
-            ),
-        )
-
-    return ListOffsetsResponse(topics=[answer(*item) for item in topics.items()])
+    response = ListOffsetsResponse()
+    for name, partitions in topics.items():
+        answers: list[ListOffsetsPartitionResponse] = []
+        denial = context.caller.denial(Right.DESCRIBE_TOPIC, name)
+        for wanted in partitions.values():
+            try:
+                answer = denial or (yield from _offset(context, request, name, wanted, repeated))
+            except KafkaError as error:
+                answer = error
+            answers.append(
+                _failed_offset(wanted, answer) if isinstance(answer, KafkaError) else answer
+            )
+            yield
+        response.topics.append(ListOffsetsTopicResponse(name=name, partitions=answers))
+    return response
 
 
 def _offset(
@@ -122,19 +126,22 @@ def _offset(
     topic: str,
     wanted: ListOffsetsPartition,
     repeated: set[tuple[str, int]],
-) -> ListOffsetsPartitionResponse:
+) -> Steps[ListOffsetsPartitionResponse]:
     """Raises `KafkaError`: 42 asked twice, 35 unknown special timestamp, 3, 6, 74, 75, 5 or 78."""
     if (topic, wanted.partition_index) in repeated:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     timestamp = wanted.timestamp
     if timestamp < 0 and context.version < _VERSION_OF_SPECIAL.get(timestamp, _NEVER):
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
-    partition = context.services.replicas.partition(topic, wanted.partition_index)
-    if request.replica_id == DEBUGGING:
-        partition.check_epoch(wanted.current_leader_epoch)
-    else:
-        partition.check_leader(wanted.current_leader_epoch)
+    partition = _replica(context, request, topic, wanted)
     try:
+        if timestamp >= 0 or timestamp == MAX_TIMESTAMP:
+            log = partition.log
+            for _ in log.reader.load_timestamps(timestamp if timestamp >= 0 else None):
+                yield
+                partition = _replica(context, request, topic, wanted)
+                if partition.log is not log:
+                    break
         found = _find(context, request, partition, timestamp)
     except OSError as error:
         context.services.replicas.storage_failed(partition, error)
@@ -145,6 +152,17 @@ def _offset(
         offset=found.offset,
         leader_epoch=found.leader_epoch if context.version >= _VERSION_OF_EPOCHS else -1,
     )
+
+
+def _replica(
+    context: RequestContext, request: ListOffsetsRequest, topic: str, wanted: ListOffsetsPartition
+) -> Partition:
+    partition = context.services.replicas.partition(topic, wanted.partition_index)
+    if request.replica_id == DEBUGGING:
+        partition.check_epoch(wanted.current_leader_epoch)
+    else:
+        partition.check_leader(wanted.current_leader_epoch)
+    return partition
 
 
 def _find(

@@ -6,13 +6,15 @@ longer than (KIP-994) · v2 ids that match a regular expression (KIP-1152).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from minikafka.api.coordinator_listing import answer_with_all
 from minikafka.coordinators.transaction.descriptions import STATES
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.coordinator_responses import CombinedResponse
-from minikafka.dispatch.handlers import handles, refuse_with_error_code
+from minikafka.dispatch.coordinator_responses import LongResponse
+from minikafka.dispatch.handlers import handles
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import describe_transactions, list_transactions
@@ -26,6 +28,7 @@ from minikafka.protocol.messages.list_transactions import (
 )
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
+from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
@@ -34,35 +37,33 @@ if TYPE_CHECKING:
 
 
 @handles(ApiKey.LIST_TRANSACTIONS, checks=[Right.DESCRIBE_TRANSACTIONAL_ID])
-def list_all(context: RequestContext, request: ListTransactionsRequest) -> None:
+def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps[None]:
     """Every transaction of this broker that passes the filters and that the client may describe;
     all fails while one partition is loading. Raises KafkaError 128 for a pattern that is none.
     """
     caller, describe = context.caller, Right.DESCRIBE_TRANSACTIONAL_ID
-    coordinators = list(context.services.transactions.contexts())
     pattern = _pattern(request.transactional_id_pattern)
     wall_ms = context.services.wall_clock.now_ms()
+    unknown_states = [each for each in request.state_filters if each not in STATES]
 
-    def combine(
-        parts: list[list[list_transactions.TransactionState] | KafkaError],
-    ) -> ListTransactionsResponse:
-        response = ListTransactionsResponse(
-            unknown_state_filters=[each for each in request.state_filters if each not in STATES]
-        )
-        for part in parts:
-            if isinstance(part, KafkaError):
-                return ListTransactionsResponse(error_code=int(part.code))
-            response.transaction_states.extend(
-                each for each in part if caller.may(describe, each.transactional_id)
-            )
-        return response
+    def of_shard(
+        shard: TransactionCoordinatorShard,
+    ) -> Iterator[list_transactions.TransactionState | None]:
+        for each in shard.list_transactions(request, wall_ms):
+            name = each.transactional_id
+            is_wanted = pattern is None or pattern.matches(name)
+            yield each if is_wanted and caller.may(describe, name) else None
 
-    whole = CombinedResponse(context, request, refuse_with_error_code, len(coordinators), combine)
-    for index, coordinator in enumerate(coordinators):
-        coordinator.read(
-            whole.part(index, lambda error: error),
-            lambda shard: shard.list_transactions(request, pattern, wall_ms),
-        )
+    return answer_with_all(
+        context,
+        request,
+        context.services.transactions,
+        element_type=list_transactions.TransactionState,
+        of_shard=of_shard,
+        make_response=lambda listed: ListTransactionsResponse(
+            unknown_state_filters=unknown_states, transaction_states=listed
+        ),
+    )
 
 
 def _pattern(text: str | None) -> Pattern | None:
@@ -96,10 +97,10 @@ def refuse_descriptions(
     refusal=refuse_descriptions,
     checks=[Right.DESCRIBE_TRANSACTIONAL_ID, Right.DESCRIBE_TOPIC],
 )
-def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> None:
+def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> Steps[None]:
     """Each transactional id by itself."""
     ids, caller = request.transactional_ids, context.caller
-    whole = CombinedResponse(
+    whole = LongResponse(
         context,
         request,
         refuse_descriptions,
@@ -113,6 +114,7 @@ def describe_all(context: RequestContext, request: DescribeTransactionsRequest) 
         else:
             query = partial(_describe, caller, transactional_id)
             context.services.transactions.read(transactional_id, waiter, query)
+        yield
 
 
 def _describe(

@@ -115,9 +115,15 @@ class GroupCoordinatorShard:
         elif key[0] == SYNC:
             rebalance.expire_pending_syncs(state, group, decision, now)
 
-    def remove_expired(self, decision: Decision, now: CurrentTime) -> None:
+    def expirable(self) -> list[str]:
+        """The ids of all groups."""
+        return list({**self.state.groups, **self.state.consumer_groups})
+
+    def remove_expired(
+        self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
+    ) -> None:
         """Expire offsets; called every `offsets.retention.check.interval.ms`."""
-        expiry.expire_offsets(self.state, decision, now)
+        expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
         """Consumer groups look at their topics again."""
@@ -222,7 +228,7 @@ class GroupCoordinatorShard:
         """DescribeGroups of one group."""
         return descriptions.describe(self.state, group_id, version)
 
-    def list_groups(self, states: Collection[str], types: Collection[str]) -> list[ListedGroup]:
+    def list_groups(self, states: Collection[str], types: Collection[str]) -> Iterator[ListedGroup]:
         """ListGroups of this shard."""
         return descriptions.list_groups(self.state, states, types)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE, GroupState
@@ -10,7 +11,7 @@ from minikafka.protocol.messages.describe_groups import DescribedGroup, Describe
 from minikafka.protocol.messages.list_groups import ListedGroup
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Collection, Iterator
 
     from minikafka.coordinators.group.state import GroupsState
 
@@ -54,32 +55,33 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
 
 def list_groups(
     state: GroupsState, states: Collection[str], types: Collection[str]
-) -> list[ListedGroup]:
+) -> Iterator[ListedGroup]:
     """Groups in one of `states` and of one of `types` (any case; none named: all)."""
     wanted_states = {each.lower() for each in states}
     wanted_types = {each.lower() for each in types}
-    classic = [
+    consumer_groups = state.consumer_groups.copy()  # the caller may take its time
+    classic = (
         ListedGroup(
             group_id=group.group_id,
             protocol_type=group.protocol_type or "",
             group_state=group.state.value,
             group_type=CLASSIC_TYPE,
         )
-        for group in state.groups.values()
-        if group.group_id not in state.consumer_groups
-    ]
-    consumer = [
+        for group in list(state.groups.values())
+        if group.group_id not in consumer_groups
+    )
+    consumer = (
         ListedGroup(
             group_id=group.group_id,
             protocol_type=CONSUMER_PROTOCOL_TYPE,
             group_state=group.state,
             group_type=CONSUMER_TYPE,
         )
-        for group in state.consumer_groups.values()
-    ]
-    return [
+        for group in consumer_groups.values()
+    )
+    return (
         group
-        for group in (*classic, *consumer)
+        for group in chain(classic, consumer)
         if (not wanted_types or group.group_type in wanted_types)
         and (not wanted_states or group.group_state.lower() in wanted_states)
-    ]
+    )

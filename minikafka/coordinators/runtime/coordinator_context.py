@@ -14,7 +14,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from minikafka.coordinators.decision import CurrentTime, Decision
+from minikafka.coordinators.decision import TOMBSTONES_AT_ONCE, CurrentTime, Decision
 from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.coordinators.runtime.interfaces import CoordinatorShard
 from minikafka.coordinators.runtime.partition_writer import build_batches
@@ -22,6 +22,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, Unen
 from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.replicated.commit_queue import CommitQueue
+from minikafka.runtime.slices import Steps
 
 if TYPE_CHECKING:
     import asyncio
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 ShardT = TypeVar("ShardT", bound=CoordinatorShard)
 
 logger = logging.getLogger("minikafka.coordinators")
+
+_KEYS_PER_STEP = 50
 
 # What clients are told about a failed append, as by Kafka; anything else is -1.
 _APPEND_ERRORS = {
@@ -100,6 +103,11 @@ class CoordinatorContext(Generic[ShardT]):
         """Whether the shard may decide."""
         return self.unavailable is None and self.replica.is_leader
 
+    def require_active(self) -> None:
+        """Raises KafkaError 14, 16."""
+        if not self.is_active:
+            raise KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR)
+
     # -- loading ----------------------------------------------------------------------------------
 
     @property
@@ -129,7 +137,7 @@ class CoordinatorContext(Generic[ShardT]):
             self._late_markers.clear()
             self._shard.on_loaded(self.now())
             self._schedule_timer()
-            self._remove_deleted_topics()
+            self._remove_deleted_topics_now()
         return loaded
 
     # -- operations -------------------------------------------------------------------------------
@@ -164,29 +172,43 @@ class CoordinatorContext(Generic[ShardT]):
             wall_ms = self._broker.wall_clock.now_ms()
             self._shard.replay_end_transaction(producer_id, wall_ms, committed=committed)
 
-    def remove_expired(self) -> None:
+    def remove_expired(self) -> Steps[None]:
         """Have the shard remove what has been kept for its retention time."""
-        self._remove_deleted_topics()
-        if self.is_active:
+        yield from self.remove_deleted_topics()
+        keys = self._shard.expirable() if self.is_active else []
+        for at in range(0, len(keys), _KEYS_PER_STEP):
+            if not self.is_active:
+                return
             decision, now = Decision(), self.now()
-            self._shard.remove_expired(decision, now)
+            self._shard.remove_expired(decision, now, keys[at : at + _KEYS_PER_STEP])
             self._apply(decision, now)
+            yield
 
     def on_topics_changed(self, names: Collection[str]) -> None:
         """Tell the shard that the image has something new to say about these topics."""
         self._shard.on_topics_changed(names)
+        if not self._broker.image.topics.keys().isdisjoint(self._deleted_topics):
+            # It is back: what is left of its namesake must go before anything is committed for it.
+            self._remove_deleted_topics_now()
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """These topics are gone; a shard that is being loaded learns it as soon as it is."""
+        """These topics are gone; the shard learns it by `remove_deleted_topics`, or once loaded."""
         self._deleted_topics.update(dict.fromkeys(names))
-        self._remove_deleted_topics()
 
-    def _remove_deleted_topics(self) -> None:
-        if self._deleted_topics and self.is_active:
+    def remove_deleted_topics(self) -> Steps[None]:
+        """Have the shard remove what it has kept for them."""
+        while self._deleted_topics and self.is_active:
             decision = Decision()
             self._shard.on_topics_deleted(self._deleted_topics, decision)
-            if self._apply(decision, self.now()):
+            if not self._apply(decision, self.now()):
+                return
+            if len(decision.records) < TOMBSTONES_AT_ONCE:
                 self._deleted_topics.clear()
+            yield
+
+    def _remove_deleted_topics_now(self) -> None:
+        for _ in self.remove_deleted_topics():
+            pass
 
     def _apply(self, decision: Decision, now: CurrentTime) -> bool:
         """Append, replay, answer; False when the records are not in the log."""
@@ -194,6 +216,8 @@ class CoordinatorContext(Generic[ShardT]):
         self._schedule_timer()
         if not is_written:
             return False
+        for template, arguments in decision.log_lines:
+            logger.info(template, *arguments)
         required = self.replica.log.log_end_offset
         if self.replica.high_watermark >= required:
             for waiter, response in decision.answers:

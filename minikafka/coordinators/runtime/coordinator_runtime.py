@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.slices import Steps, run_in_slices
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -165,9 +166,10 @@ class CoordinatorRuntime(Generic[ShardT]):
                 self._follow_leadership(index)
         changed = {*delta.deleted_topics, *(name for name, _ in delta.changed_partitions)}
         for context in self.contexts() if changed else ():
+            context.on_topics_deleted(delta.deleted_topics)
             context.on_topics_changed(changed)
-            if delta.deleted_topics:
-                context.on_topics_deleted(delta.deleted_topics)
+        if delta.deleted_topics:
+            run_in_slices(self._in_each(CoordinatorContext.remove_deleted_topics))
 
     def replica_started(self, topic: str, index: int) -> None:
         """A replica of this broker is there, perhaps some turns after the metadata said so."""
@@ -227,9 +229,15 @@ class CoordinatorRuntime(Generic[ShardT]):
             self._broker.age_clock.call_later(interval_ms, self._remove_expired)
 
     def _remove_expired(self) -> None:
-        for context in self.contexts():
-            context.remove_expired()
+        run_in_slices(self._expire())
+
+    def _expire(self) -> Steps[None]:
+        yield from self._in_each(CoordinatorContext.remove_expired)
         self._schedule_expiration()
+
+    def _in_each(self, work: Callable[[CoordinatorContext[ShardT]], Steps[None]]) -> Steps[None]:
+        for context in self.contexts():
+            yield from work(context)
 
     def close(self) -> None:
         """The broker stops: whoever waits is sent away."""

@@ -57,8 +57,15 @@ class CoordinatorShard(Protocol):
         is refused concerns nobody else."""
         ...
 
-    def remove_expired(self, decision: Decision, now: CurrentTime) -> None:
-        """Write tombstones for what has been kept for its retention time."""
+    def expirable(self) -> list[Any]:
+        """The keys of all that may expire."""
+        ...
+
+    def remove_expired(self, decision: Decision, now: CurrentTime, keys: Collection[Any]) -> None:
+        """Write tombstones for those that have been kept for their retention time.
+
+        `keys` are a few of `expirable`, and some of them may have gone since.
+        """
         ...
 
     def on_topics_changed(self, names: Collection[str]) -> None:
@@ -66,7 +73,7 @@ class CoordinatorShard(Protocol):
         ...
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Write tombstones for what was kept for topics that are gone."""
+        """Write tombstones for what was kept for topics that are gone, see `TOMBSTONES_AT_ONCE`."""
         ...
 
 

@@ -81,18 +81,31 @@ class ShareCoordinatorShard:
         offsets = (state.snapshot_offset for state in self.states.values())
         return min(offsets, default=self._next_offset)
 
-    def remove_expired(self, decision: Decision, now: CurrentTime) -> None:
+    def expirable(self) -> list[SharePartitionKey]:
+        """All share partitions."""
+        return list(self.states)
+
+    def remove_expired(
+        self,
+        decision: Decision,
+        now: CurrentTime,
+        keys: Collection[SharePartitionKey] | None = None,
+    ) -> None:
         """Write old snapshots anew, which would keep all behind them from being pruned.
 
         This also removes what was kept for a topic that was deleted while nobody coordinated.
         """
-        self.on_topics_deleted((), decision)
-        if self._next_offset - self.first_needed_offset() <= len(self.states):
-            return  # nothing but snapshots in force
         cold_ms = now.wall_ms - self._settings.share_coordinator_cold_partition_snapshot_interval_ms
-        for key, state in self.states.items():
-            if state.written_ms <= cold_ms and key.topic_id in self._image.topics_by_id:
+        for key in filter(self.states.__contains__, self.expirable() if keys is None else keys):
+            state = self.states[key]
+            if key.topic_id not in self._image.topics_by_id:
+                decision.records.append(records.tombstone(key))
+            elif state.written_ms <= cold_ms and self._holds_back_pruning(state):
                 decision.records.append(_next_snapshot(key, state, now))
+
+    def _holds_back_pruning(self, state: ShareState) -> bool:
+        """Whether there must be outdated records behind its snapshot."""
+        return self._next_offset - state.snapshot_offset > len(self.states)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
         """Remove the states of all topics that are gone."""

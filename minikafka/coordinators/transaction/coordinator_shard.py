@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from minikafka.protocol.messages import describe_transactions, list_transactions
     from minikafka.protocol.messages.end_txn import EndTxnRequest
     from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
-    from minikafka.regex.pattern import Pattern
 
 ProducerOfTransaction = tuple[str, int, int]
 """(transactional id, producer id, producer epoch)"""
@@ -104,12 +103,25 @@ class TransactionCoordinatorShard:
                 decision.answer(state.rules.markers, order)
         ending.abort_timed_out(state, self._unended, decision, now)
 
-    def remove_expired(self, decision: Decision, now: CurrentTime) -> None:
+    def expirable(self) -> list[str]:
+        """All transactional ids."""
+        return list(self.state.transactions)
+
+    def remove_expired(
+        self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
+    ) -> None:
         """Forget ids that have not been used for `transactional.id.expiration.ms`."""
         longest_ago_ms = now.wall_ms - self.state.rules.expiration_ms
-        for transactional_id, transaction in self.state.transactions.items():
-            if transactional_id not in self._unended and transaction.updated_ms <= longest_ago_ms:
+        for transactional_id in self.expirable() if keys is None else keys:
+            transaction = self.state.transactions.get(transactional_id)
+            if transaction is None or transactional_id in self._unended:
+                continue
+            if transaction.updated_ms <= longest_ago_ms:
                 decision.records.append(to_record(transactional_id, None, 0))
+                decision.log(
+                    "transactional id %s is forgotten: unused for transactional.id.expiration.ms",
+                    transactional_id,
+                )
 
     def on_topics_changed(self, names: Collection[str]) -> None:
         """Transactions do not look at topics."""
@@ -167,10 +179,7 @@ class TransactionCoordinatorShard:
         return descriptions.describe(self.state, transactional_id)
 
     def list_transactions(
-        self,
-        request: list_transactions.ListTransactionsRequest,
-        pattern: Pattern | None,
-        wall_ms: int,
-    ) -> list[list_transactions.TransactionState]:
-        """ListTransactions of this shard."""
-        return list(descriptions.list_matching(self.state, request, pattern, wall_ms))
+        self, request: list_transactions.ListTransactionsRequest, wall_ms: int
+    ) -> Iterator[list_transactions.TransactionState]:
+        """ListTransactions of this shard as it is when the first is taken."""
+        return descriptions.list_matching(self.state, request, wall_ms)

@@ -11,7 +11,6 @@ from minikafka.protocol.messages import describe_transactions, list_transactions
 
 if TYPE_CHECKING:
     from minikafka.coordinators.transaction.state import TransactionsState
-    from minikafka.regex.pattern import Pattern
 
 STATES = frozenset(state.label for state in TransactionState) | {"Dead", "PrepareEpochFence"}
 """Every state that a filter may name; Kafka's coordinator has two that are never seen."""
@@ -43,12 +42,11 @@ def describe(
 def list_matching(
     state: TransactionsState,
     request: list_transactions.ListTransactionsRequest,
-    pattern: Pattern | None,
     wall_ms: int,
 ) -> Iterator[list_transactions.TransactionState]:
-    """Every transactional id that passes the filters; an empty one lets all pass."""
+    """Every transactional id that passes the filters but the pattern; empty ones let all pass."""
     longer_than_ms = request.duration_filter
-    for transactional_id, transaction in state.transactions.items():
+    for transactional_id, transaction in state.transactions.copy().items():
         label = transaction.state.label
         if (
             (request.state_filters and label not in request.state_filters)
@@ -57,7 +55,6 @@ def list_matching(
                 and transaction.producer_id not in request.producer_id_filters
             )
             or (longer_than_ms >= 0 and wall_ms - transaction.started_ms <= longer_than_ms)
-            or (pattern is not None and not pattern.matches(transactional_id))
         ):
             continue
         yield list_transactions.TransactionState(

@@ -141,6 +141,13 @@ def abort_timed_out(
                 # controller for some. Nothing was decided, so the next check tries again.
                 if error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
                     raise
+            else:
+                decision.log(
+                    "transaction %s is aborted and its producer fenced: it has timed out, open for "
+                    "more than %d ms (transaction.timeout.ms)",
+                    transactional_id,
+                    transaction.timeout_ms,
+                )
 
 
 def _prepare(

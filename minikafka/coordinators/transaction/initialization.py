@@ -44,6 +44,10 @@ def init_producer_id(
             raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
         if transaction.state == TransactionState.ONGOING:
             abort_and_fence(state, transactional_id, decision, now)
+            decision.log(
+                "transaction %s is aborted and its producer fenced: its id is initialized anew",
+                transactional_id,
+            )
             decision.answer(waiter, KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS))
             return
     present = transaction
@@ -58,6 +62,12 @@ def init_producer_id(
             started_ms=-1,
         )
         state.write(decision, transactional_id, empty, now)
+        if request.producer_id == NO_PRODUCER_ID and present.producer_epoch != NO_PRODUCER_EPOCH:
+            decision.log(
+                "transactional id %s has a new producer, of epoch %d: those before it are fenced",
+                transactional_id,
+                transaction.producer_epoch,
+            )
     response = InitProducerIdResponse(
         producer_id=transaction.producer_id, producer_epoch=transaction.producer_epoch
     )

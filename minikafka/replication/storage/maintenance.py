@@ -7,13 +7,16 @@ once. An I/O error takes the log directory offline, as everywhere.
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from minikafka.log.directory import LogDirectory
 from minikafka.log.errors import CorruptLogError
+from minikafka.replication.partition import Partition
 from minikafka.replication.purgatory import Purgatory
 from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.runtime.tasks import Scope, yield_to_loop
 from minikafka.settings.broker import BrokerSettings
 
@@ -22,6 +25,7 @@ logger = logging.getLogger("minikafka.replicas")
 # An interval of Kafka that has no setting.
 PURGE_CHECK_MS = 1_000
 PARTITIONS_PER_STEP = 2_000
+SEGMENTS_PER_STEP = 50
 
 
 class Maintenance:
@@ -43,6 +47,7 @@ class Maintenance:
         self._wall_clock = wall_clock
         self._age_clock = age_clock
         self._scope = scope
+        self._is_stopped = False
 
     def start(self) -> None:
         """Begin; ends when the age clock or the scope is closed."""
@@ -78,28 +83,52 @@ class Maintenance:
         )
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
 
-    def delete_old_segments(self) -> None:
-        """Retention by time, size and log start offset, partition by partition."""
-        wall_ms = self._wall_clock.now_ms()
-        for directory in list(self._replicas.log_manager.online_directories):
-            for partition in list(self._replicas.in_directory(directory)):
-                log = partition.log
-                try:
-                    deleted_count = log.delete_old_segments(wall_ms, partition.high_watermark)
-                except OSError as error:
-                    self._replicas.directory_failed(directory, error)
-                    break
-                except CorruptLogError as error:
-                    logger.error("retention passes over a corrupt log: %s", error)
-                    continue
-                if deleted_count:
-                    self._purgatory.changed(partition)
+    def stop(self) -> None:
+        """Give up what is under way: the logs are about to be closed."""
+        self._is_stopped = True
 
-    def expire_producers(self) -> None:
+    def delete_old_segments(self) -> Steps[None]:
+        """Retention by time, size and log start offset, partition by partition."""
+        for partition in list(self._replicas):
+            try:
+                yield from self._apply_retention(partition)
+            except OSError as error:
+                self._replicas.storage_failed(partition, error)
+            except CorruptLogError as error:
+                logger.error("retention passes over a corrupt log: %s", error)
+            yield
+
+    def _apply_retention(self, partition: Partition) -> Steps[None]:
+        start_offset = partition.log.segments.base_offsets[0]
+        deleted: Counter[str] = Counter()
+        try:
+            while not partition.retired:
+                counts = partition.log.apply_retention(
+                    self._wall_clock.now_ms(), partition.high_watermark, SEGMENTS_PER_STEP
+                )
+                if counts:
+                    deleted.update(counts)
+                    self._purgatory.changed(partition)
+                if sum(counts.values()) < SEGMENTS_PER_STEP:
+                    return
+                yield
+        finally:
+            if deleted:
+                logger.info(
+                    "%s: offsets %d to %d are deleted, %d segments: %s",
+                    partition.name,
+                    start_offset,
+                    partition.log.segments.base_offsets[0] - 1,
+                    deleted.total(),
+                    "; ".join(deleted),
+                )
+
+    def expire_producers(self) -> Steps[None]:
         """Forget producers that have not written for `producer.id.expiration.ms`."""
         wall_ms = self._wall_clock.now_ms()
-        for partition in self._replicas:
+        for partition in list(self._replicas):
             partition.log.producers.expire(wall_ms)
+            yield
 
     async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
         keys, step = list(directory.logs), PARTITIONS_PER_STEP
@@ -113,16 +142,27 @@ class Maintenance:
         await directory.purge(self._wall_clock.now_ms())
 
     def _every(
-        self, interval_ms: int, work: Callable[[], None], name: str, *, first_ms: int | None = None
+        self,
+        interval_ms: int,
+        work: Callable[[], Steps[None]],
+        name: str,
+        *,
+        first_ms: int | None = None,
     ) -> None:
         """Do it again and again, the first time after `first_ms`, else after one interval."""
 
-        def run() -> None:
-            self._age_clock.call_later(interval_ms, run)
+        def once() -> Steps[None]:
             try:
-                work()
+                for _ in work():
+                    yield
+                    if self._is_stopped:
+                        return
             except Exception as error:
                 logger.error("%s failed", name, exc_info=error)
+            self._age_clock.call_later(interval_ms, run)
+
+        def run() -> None:
+            run_in_slices(once())
 
         self._age_clock.call_later(interval_ms if first_ms is None else first_ms, run)
 

@@ -19,6 +19,7 @@ from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.replication.partition import Partition
 from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.slices import slices_of
 
 _BACKDATED_MS = 60_000
 _Position = tuple[UUID, int, int]
@@ -65,6 +66,11 @@ class MovableClock(AgeClock):
             await asyncio.wait(begun)
 
     def _fire(self) -> int:
+        # At once: a test looks right afterwards, and backdated records are spared only meanwhile.
+        with slices_of():
+            return self._fire_with_dates()
+
+    def _fire_with_dates(self) -> int:
         if self.wall.offset_ms:
             self._date_segments()
         if self.wall.offset_ms or not self.spares_backdated:

@@ -8,6 +8,7 @@ from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.unregister_broker_record import UnregisterBrokerRecord
+from minikafka.runtime.slices import slices_of
 
 
 async def partitions(cluster, version=12):
@@ -58,7 +59,8 @@ async def test_partitions_with_the_same_replicas_keep_their_own_index_and_state(
 async def test_others_get_turns_and_the_response_is_of_the_last_one(cluster):
     cluster.add_broker(2, "PLAINTEXT://b2:9092")
     cluster.add_topic("orders", 10_000, replicas=(2,))
-    asking = asyncio.ensure_future(partitions(cluster))
+    with slices_of(0):
+        asking = asyncio.ensure_future(partitions(cluster))
     for _ in range(3):
         await asyncio.sleep(0)
     assert not asking.done()

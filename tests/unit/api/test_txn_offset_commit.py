@@ -231,5 +231,6 @@ async def test_a_commit_does_not_bring_back_the_offsets_of_a_deleted_topic(ready
     assert await stage(ready, producer, 7) == 0
     for context in ready.services.groups.contexts():
         context.on_topics_deleted(["t"])
+        list(context.remove_deleted_topics())
     await end(ready, producer, version=5)
     assert await fetch(ready, stable=True) == (-1, 0)

@@ -102,9 +102,10 @@ async def test_a_deleted_topic_is_forgotten_as_soon_as_the_log_takes_it(room: Ro
     commit(shard, 5)
     shard.replica = cast("Partition", Failing(room.partition))
     shard.on_topics_deleted(["t"])
+    list(shard.remove_deleted_topics())
     assert committed(fetch(shard)) == [5]
     shard.replica = room.partition
-    shard.remove_expired()
+    list(shard.remove_expired())
     assert committed(fetch(shard)) == []
 
 

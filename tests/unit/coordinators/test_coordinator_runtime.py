@@ -113,7 +113,7 @@ class Broker:
         answers = []
         for coordinator in self.runtime.contexts():
             asked = Asked()
-            coordinator.read(asked, lambda groups: groups.list_groups((), ()))
+            coordinator.read(asked, lambda groups: list(groups.list_groups((), ())))
             answers.append(asked.response if asked.error is None else asked.error)
         return answers
 

@@ -66,7 +66,7 @@ def beat(shard: Shard, member_id: str, epoch: int, group_id: str = "new") -> Ask
 
 def groups(shard: Shard) -> list[tuple[str, str, str]]:
     asked = Asked()
-    shard.read(asked, lambda each: each.list_groups((), ()))
+    shard.read(asked, lambda each: list(each.list_groups((), ())))
     return [(each.group_id, each.group_type, each.group_state) for each in asked.response]
 
 

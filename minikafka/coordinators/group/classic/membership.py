@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.classic import rebalance
 from minikafka.coordinators.group.classic.group import GroupState
 from minikafka.coordinators.group.consumer import classic_members
+from minikafka.coordinators.group.log_lines import SESSION_TIMED_OUT
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from minikafka.protocol.messages.join_group import JoinGroupResponse
@@ -150,5 +151,6 @@ def expire_session(
     if waits and not member.is_new:
         # It is we who keep it waiting; its session begins anew when it is answered.
         return
+    decision.log(SESSION_TIMED_OUT, group.group_id, member_id, member.client_host)
     remove_member(state, group, member_id, decision)
     rebalance_after_leave(state, group, decision, now)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group import records
 from minikafka.coordinators.group.classic.group import GroupState
+from minikafka.coordinators.group.log_lines import REBALANCE_TIMED_OUT
 from minikafka.coordinators.group.state import JOIN, SYNC
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.join_group import JoinGroupResponse, JoinGroupResponseMember
@@ -93,6 +94,7 @@ def complete_join(
     state.timer.cancel((JOIN, group.group_id))
     for member in list(group.members.values()):
         if member.join_waiter is None and member.instance_id is None:
+            decision.log(REBALANCE_TIMED_OUT, group.group_id, member.member_id, member.client_host)
             state.end_session(group, member.member_id)
             group.remove(member.member_id)
     if group.members and not _leader_has_joined(group):
@@ -184,6 +186,8 @@ def expire_pending_syncs(
     if not group.pending_sync_members:
         return
     for member_id in list(group.pending_sync_members):
+        host = group.members[member_id].client_host
+        decision.log(REBALANCE_TIMED_OUT, group.group_id, member_id, host)
         state.end_session(group, member_id)
         group.remove(member_id)
     prepare(state, group, decision, now)

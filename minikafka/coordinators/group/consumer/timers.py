@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.consumer import migration, topic_patterns
 from minikafka.coordinators.group.consumer.member import MemberState
 from minikafka.coordinators.group.consumer.membership import schedule_rebalance_timeout
+from minikafka.coordinators.group.log_lines import REBALANCE_TIMED_OUT, SESSION_TIMED_OUT
 from minikafka.coordinators.group.state import PATTERNS, REBALANCE, SESSION
 
 if TYPE_CHECKING:
@@ -52,6 +53,9 @@ def expire(state: GroupsState, keys: Iterable[Key], decision: Decision, now: Cur
             searches = True
         elif key[0] in (SESSION, REBALANCE) and _is_out(state.consumer_groups[group_id], key):
             gone[key[2]] = None
+            host = state.consumer_groups[group_id].members[key[2]].metadata.client_host
+            line = SESSION_TIMED_OUT if key[0] == SESSION else REBALANCE_TIMED_OUT
+            decision.log(line, group_id, key[2], host)
             state.timer.schedule(key, now.monotonic_ms + _RETRY_MS)
     if gone:
         migration.remove_members(state, state.consumer_groups[group_id], gone, decision, now)

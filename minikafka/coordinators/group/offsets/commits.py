@@ -6,8 +6,10 @@ every topic here exists, with its name and its id.
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
+from minikafka.coordinators.decision import TOMBSTONES_AT_ONCE
 from minikafka.coordinators.group import records
 from minikafka.coordinators.group.classic.group import (
     CONSUMER_PROTOCOL_TYPE,
@@ -178,10 +180,12 @@ def remove_topics(state: GroupsState, names: Collection[str], decision: Decision
     committed = (
         (group_id, name, index)
         for group_id, topics in state.offsets.items()
-        for name in names
-        for index in topics.get(name, ())
+        for name, indexes in topics.items()
+        if name in names
+        for index in indexes
     )
-    keys = dict.fromkeys((*committed, *state.pending_offsets.of_topics(names)))
+    some = islice(committed, TOMBSTONES_AT_ONCE)
+    keys = dict.fromkeys((*some, *state.pending_offsets.of_topics(names)))
     decision.records.extend(records.offset_tombstone(*key) for key in keys)
 
 

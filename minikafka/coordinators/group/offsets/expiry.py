@@ -20,7 +20,7 @@ from minikafka.coordinators.group.consumer.records import group_tombstones
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from minikafka.coordinators.decision import CurrentTime, Decision
     from minikafka.coordinators.group.consumer.group import ConsumerGroup
@@ -30,15 +30,17 @@ if TYPE_CHECKING:
 _MS_PER_MINUTE = 60_000
 
 
-def expire_offsets(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
+def expire_offsets(
+    state: GroupsState, group_ids: Iterable[str], decision: Decision, now: CurrentTime
+) -> None:
     """Tombstones for what has expired, group by group."""
-    for group_id in {**state.groups, **state.consumer_groups}:
+    for group_id in group_ids:
         if any(state.pending_offsets.partitions(group_id)):
             continue
         consumer_group = state.consumer_groups.get(group_id)
         if consumer_group is not None:
             _expire_consumer_group(state, consumer_group, decision, now)
-        else:
+        elif group_id in state.groups:
             _expire_group(state, state.groups[group_id], decision, now)
 
 
@@ -73,7 +75,7 @@ def _expire(
 ) -> int:
     """Tombstones for the expired offsets of a group; how many offsets are left."""
     retention_ms = state.settings.offsets_retention_minutes * _MS_PER_MINUTE
-    left = 0
+    left, earlier_count = 0, len(decision.records)
     for topic, partitions in state.offsets.get(group_id, {}).items():
         for index, value in partitions.items():
             base_ms = retained_since(topic, value)
@@ -85,6 +87,8 @@ def _expire(
                 decision.records.append(records.offset_tombstone(group_id, topic, index))
             else:
                 left += 1
+    if count := len(decision.records) - earlier_count:
+        decision.log("group %s: %d offsets expire (offsets.retention.minutes)", group_id, count)
     return left
 
 

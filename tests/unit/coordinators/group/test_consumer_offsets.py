@@ -191,7 +191,7 @@ def test_retention(bench: Any) -> None:
     a.beat(member_epoch=-1)
     bench.decide(bench.shard.remove_expired)  # the offset's time is over
     bench.decide(bench.shard.remove_expired)
-    assert (offsets(bench), bench.shard.list_groups((), ())) == ({}, [])
+    assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
 
 
 def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
@@ -208,7 +208,7 @@ def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
     a.beat(member_epoch=-1)
     assert delete().error_code == 0
     bench.restart()
-    assert (offsets(bench), bench.shard.list_groups((), ())) == ({}, [])
+    assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
 
 
 def test_partitions_that_are_being_revoked_are_committed_in_an_older_epoch(bench: Any) -> None:

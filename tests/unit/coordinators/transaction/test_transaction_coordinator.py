@@ -16,7 +16,6 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.end_txn import EndTxnRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.messages.list_transactions import ListTransactionsRequest
-from minikafka.regex.pattern import Pattern
 
 P, Q = ("orders", 0), ("orders", 1)
 
@@ -384,15 +383,14 @@ def test_descriptions_and_filters(coordinator: Coordinator) -> None:
     assert [(topic.topic, topic.partitions) for topic in found.topics] == [("orders", [0, 1])]
     assert describe(state, "?").error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND
 
-    def listed(pattern: str | None = None, **filters) -> list[str]:
-        compiled = None if pattern is None else Pattern(pattern)
+    def listed(**filters) -> list[str]:
         request = ListTransactionsRequest(**filters)
-        found = list_matching(state, request, compiled, 1_000_000 + 60_000)
+        found = list_matching(state, request, 1_000_000 + 60_000)
         return [each.transactional_id for each in found]
 
-    assert listed() == listed("t.*") == listed(state_filters=["Ongoing"]) == ["t"]
+    assert listed() == listed(state_filters=["Ongoing"]) == ["t"]
     assert listed(duration_filter=59_999) == listed(producer_id_filters=[1000]) == ["t"]
-    assert listed("x") == listed(state_filters=["Empty"]) == listed(duration_filter=60_000) == []
+    assert listed(state_filters=["Empty"]) == listed(duration_filter=60_000) == []
     assert listed(producer_id_filters=[1]) == []
 
 
