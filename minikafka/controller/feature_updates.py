@@ -1,7 +1,7 @@
-"""UpdateFeatures (57): finalised levels go up and down, within what is served (KIP-584).
+"""UpdateFeatures (57): finalised levels go up and down, within what is supported (KIP-584).
 
-All updates of a request happen or none. A level is only finalised if this controller serves it and
-every registered broker and controller supports it.
+All updates of a request happen or none. A level is only finalised if this controller and
+every registered broker and controller support it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from minikafka.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     KRAFT_VERSION,
     METADATA_VERSION,
-    SERVED,
     SUPPORTED,
 )
 from minikafka.metadata.image import BROKER_RESOURCE
@@ -154,7 +153,7 @@ def _not_supported(state: ControllerState, name: str, level: int) -> str | None:
         if level == 0:
             return f"Feature {name} not found."
         return f"Local controller {state.settings.node_id} does not support this feature."
-    lowest, highest = SUPPORTED[name][0], SERVED[name]
+    lowest, highest = SUPPORTED[name]
     if not lowest <= level <= highest:
         who = f"Local controller {state.settings.node_id}"
         return _range_text(who, lowest, highest)

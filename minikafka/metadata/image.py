@@ -109,6 +109,9 @@ class MetadataImage:
     def topic_configs(self, topic: str) -> Mapping[str, str]:
         return self.configs.get((TOPIC_RESOURCE, topic), {})
 
+    def group_configs(self, group_id: str) -> Mapping[str, str]:
+        return self.configs.get((GROUP_RESOURCE, group_id), {})
+
     def broker_configs(self, broker_id: int) -> Mapping[str, str]:
         """The dynamic configs of one broker, without the cluster-wide defaults."""
         return self.configs.get((BROKER_RESOURCE, str(broker_id)), {})

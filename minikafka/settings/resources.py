@@ -90,6 +90,7 @@ def group_settings() -> dict[str, Setting[Any]]:
     declared = {made.key: made for made in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
     for key, made in declared.items():
+        made.acted_upon = True
         made.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
     return declared
 
@@ -100,6 +101,7 @@ def client_metrics_settings() -> dict[str, Setting[Any]]:
     return {made.key: made for made in read_table(_METRICS_TABLE)}
 
 
+@cache
 def limits(key: str) -> tuple[str | None, str | None]:
     """The broker keys that bound a group's `key` from below and above, where there are any."""
     kind, _, rest = key.partition(".")

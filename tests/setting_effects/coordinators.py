@@ -109,18 +109,27 @@ async def consumer_groups(cluster):
 
 
 RANGES = {
-    "session.timeout.ms": (40_000, 50_000),
-    "heartbeat.interval.ms": (4000, 6000),
-    "assignment.interval.ms": (500, 2000),
+    f"{kind}.{key}": limits
+    for kind in ("consumer", "share", "streams")
+    for key, limits in {
+        "session.timeout.ms": (40_000, 50_000),
+        "heartbeat.interval.ms": (4000, 6000),
+        "assignment.interval.ms": (500, 2000),
+    }.items()
+} | {
+    "share.delivery.count.limit": (3, 7),
+    "share.partition.max.record.locks": (200, 3000),
+    "share.record.lock.duration.ms": (20_000, 40_000),
 }
 
 
 @probe(
     {
-        f"group.consumer.{end}.{key}": value
+        "group." + key.replace(".", f".{end}.", 1): value
         for key, limits in RANGES.items()
         for end, value in zip(("min", "max"), limits, strict=True)
     }
+    | {"group.streams.max.standby.replicas": 1}
 )
 async def limits_of_group_configs(cluster):
     async def is_taken(key, value):
@@ -131,8 +140,9 @@ async def limits_of_group_configs(cluster):
         return True
 
     for key, (low, high) in RANGES.items():
-        taken = [await is_taken(f"consumer.{key}", ms) for ms in (low - 1, low, high, high + 1)]
+        taken = [await is_taken(key, value) for value in (low - 1, low, high, high + 1)]
         assert taken == [False, True, True, False]
+    assert [await is_taken("streams.num.standby.replicas", n) for n in (1, 2)] == [True, False]
 
 
 @probe(

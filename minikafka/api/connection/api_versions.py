@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.api.served_apis import served_apis
 from minikafka.dispatch.handlers import handles
-from minikafka.metadata.features import advertised_features, served_levels
+from minikafka.metadata.features import SUPPORTED
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.api_versions import (
@@ -70,7 +70,7 @@ def _supported(version: int) -> list[SupportedFeatureKey]:
     """Up to v3 clients took a lowest level of 0 for an error, so such features are left out."""
     return [
         SupportedFeatureKey(name=name, min_version=lowest, max_version=highest)
-        for name, (lowest, highest) in advertised_features().items()
+        for name, (lowest, highest) in SUPPORTED.items()
         if lowest > 0 or version >= _VERSION_OF_LEVEL_ZERO
     ]
 
@@ -78,5 +78,5 @@ def _supported(version: int) -> list[SupportedFeatureKey]:
 def _finalized(image: MetadataImage) -> list[FinalizedFeatureKey]:
     return [
         FinalizedFeatureKey(name=name, max_version_level=level, min_version_level=level)
-        for name, level in served_levels(image.features).items()
+        for name, level in image.features.items()
     ]

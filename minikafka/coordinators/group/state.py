@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from minikafka.coordinators.group.classic.group import ClassicGroup
-from minikafka.coordinators.group.group_configs import SESSION_TIMEOUT, GroupConfigs
 from minikafka.coordinators.group.offsets.pending import PendingOffsets
 from minikafka.coordinators.group.subscribed_metadata import TopicsView
 from minikafka.coordinators.timer import CoordinatorTimer
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.primitives import MAX_STRING_BYTES
+from minikafka.settings.group_configs import GroupConfigs
 
 if TYPE_CHECKING:
     from random import Random
@@ -113,5 +113,5 @@ class GroupsState:
         if classic is not None:
             timeout_ms = classic.session_timeout_ms
         else:
-            timeout_ms = self.configs.milliseconds(group_id, SESSION_TIMEOUT)
+            timeout_ms = self.configs.number(group_id, "consumer.session.timeout.ms")
         self.timer.schedule((SESSION, group_id, member.member_id), now_ms + timeout_ms)

@@ -11,7 +11,9 @@ from minikafka.settings.keys.replication import ReplicationSettings
 from minikafka.settings.keys.sasl import SaslSettings
 from minikafka.settings.keys.server import ServerSettings
 from minikafka.settings.keys.share_coordinator import ShareCoordinatorSettings
+from minikafka.settings.keys.share_groups import ShareGroupSettings
 from minikafka.settings.keys.ssl import SslSettings
+from minikafka.settings.keys.streams_groups import StreamsGroupSettings
 from minikafka.settings.keys.transactions import TransactionSettings
 
 
@@ -24,6 +26,8 @@ class NodeSettings(
     LogSettings,
     ReplicationSettings,
     GroupSettings,
+    ShareGroupSettings,
+    StreamsGroupSettings,
     TransactionSettings,
     ShareCoordinatorSettings,
     AuthorizerSettings,

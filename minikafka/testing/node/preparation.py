@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.metadata.features import BOOTSTRAP_LEVELS, SERVED, SUPPORTED
+from minikafka.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
 from minikafka.protocol.apis import valid_versions
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.quorum.storage import FirstMetadata, format_directory
@@ -26,7 +26,7 @@ def check_spec(spec: NodeSpec) -> BrokerSettings:
     for name, level in spec.features.items():
         if name not in known:
             raise ValueError(f"there is no feature {name}; there are {', '.join(known)}")
-        _require_between(name, level, SUPPORTED[name][0], SERVED[name])
+        _require_between(name, level, *SUPPORTED[name])
     for api, version in spec.api_versions.items():
         if version is not None:
             _require_between(f"the version of {api_title(api)}", version, *valid_versions(api))

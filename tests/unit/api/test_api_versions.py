@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from minikafka.api.served_apis import SERVED, served_apis
-from minikafka.metadata import features
 from minikafka.protocol.apis import ADVERTISED_BROKER
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -69,13 +68,3 @@ async def test_finalised_features_come_from_the_image_with_its_offset(cluster: A
     ]
     assert finalised == [("metadata.version", 30, 30)]
     assert answer.finalized_features_epoch == cluster.image.offset
-
-
-async def test_no_finalised_level_is_told_above_what_is_served(cluster: Any) -> None:
-    """Apache Kafka formats with transaction.version 2; producers would then rely on it."""
-    cluster.replay(FeatureLevelRecord(name="metadata.version", feature_level=30))
-    cluster.replay(FeatureLevelRecord(name="transaction.version", feature_level=2))
-    answer = await cluster.ask(named(), 4)
-    levels = {f.name: f.max_version_level for f in answer.finalized_features}
-    assert levels["metadata.version"] == 30
-    assert levels.get("transaction.version", 0) == features.SERVED["transaction.version"]

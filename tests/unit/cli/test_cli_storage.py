@@ -21,6 +21,7 @@ DYNAMIC = {"controller.quorum.bootstrap.servers": "127.0.0.1:19093"}
 DIRECTORY = "JEXY6aqzQY-32P5TStzaFg"
 ELR = "eligible.leader.replicas.version"
 GROUPS, TRANSACTIONS = {"group.version": 1}, {"transaction.version": 2}
+SINCE_4_2 = {"share.version": 1, "streams.version": 1}
 OLD = ["--release-version", "3.9-IV0"]
 OTHERS = f"1@h1:19093:{DIRECTORY},2@h2:19094:MvDxzVmcRsaTz33bUuRU6A"
 
@@ -159,7 +160,7 @@ def test_several_static_voters_and_a_broker_alone(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "levels"),
     [
-        ([], {"metadata.version": 30, ELR: 1, **GROUPS, **TRANSACTIONS}),
+        ([], {"metadata.version": 30, ELR: 1, **GROUPS, **SINCE_4_2, **TRANSACTIONS}),
         (["--release-version", "4.0-IV3"], {"metadata.version": 25, **GROUPS, **TRANSACTIONS}),
         (["--release-version", "4.0-IV1"], {"metadata.version": 23, **GROUPS}),
         (
@@ -171,7 +172,10 @@ def test_several_static_voters_and_a_broker_alone(tmp_path: Path) -> None:
             ["--feature", "metadata.version=23", "--feature", f"{ELR}=1"],
             {"metadata.version": 23, ELR: 1, **GROUPS},
         ),
-        (["--feature", f"{ELR}=0"], {"metadata.version": 30, **GROUPS, **TRANSACTIONS}),
+        (
+            ["--feature", f"{ELR}=0"],
+            {"metadata.version": 30, **GROUPS, **SINCE_4_2, **TRANSACTIONS},
+        ),
     ],
 )
 def test_the_first_levels_follow_the_release(

@@ -264,7 +264,7 @@ def test_the_first_records_of_a_cluster(make_bench: Any) -> None:
     bench.activate()
     assert [type(record).__name__ for record in bench.log] == [
         "BeginTransactionRecord",
-        *["FeatureLevelRecord"] * 4,
+        *["FeatureLevelRecord"] * 6,
         "ConfigRecord",
         "EndTransactionRecord",
     ]
@@ -273,6 +273,8 @@ def test_the_first_records_of_a_cluster(make_bench: Any) -> None:
         "metadata.version": 30,
         "eligible.leader.replicas.version": 1,
         "group.version": 1,
+        "share.version": 1,
+        "streams.version": 1,
         "transaction.version": 2,
     }
     assert bench.image.cluster_configs == {"min.insync.replicas": "1"}

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minikafka.metadata.features import SERVED, SUPPORTED
+from minikafka.metadata.features import SUPPORTED
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -158,9 +158,9 @@ def test_voters_stay_records(bench: Any, kind: int) -> None:
     )
 
 
-@pytest.mark.parametrize("name", [n for n in SUPPORTED if SERVED[n] < SUPPORTED[n][1]])
-def test_nothing_is_finalised_that_is_not_served(bench: Any, name: str) -> None:
-    refused = refusal(bench, (name, SERVED[name] + 1, UP))
+@pytest.mark.parametrize("name", SUPPORTED)
+def test_nothing_is_finalised_that_is_not_supported(bench: Any, name: str) -> None:
+    refused = refusal(bench, (name, SUPPORTED[name][1] + 1, UP))
     assert f"for feature {name}. Local controller 1 " in refused
 
 

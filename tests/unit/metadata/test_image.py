@@ -11,11 +11,6 @@ import pytest
 from minikafka.metadata import replay
 from minikafka.metadata.delta import MetadataDelta
 from minikafka.metadata.features import (
-    BOOTSTRAP_LEVELS,
-    SERVED,
-    SUPPORTED,
-    advertised_features,
-    served_levels,
     unsupported_features,
 )
 from minikafka.metadata.image import MetadataImage
@@ -380,22 +375,6 @@ def test_a_snapshot_makes_the_image_again() -> None:
         assert getattr(again, slot) == getattr(image, slot)
     assert again.scram_credentials == image.scram_credentials
     assert again.delegation_tokens == image.delegation_tokens
-
-
-def test_what_is_served_is_supported() -> None:
-    assert set(SERVED) == set(SUPPORTED)
-    for name, level in SERVED.items():
-        assert SUPPORTED[name][0] <= level <= SUPPORTED[name][1] or level == 0
-    assert BOOTSTRAP_LEVELS[0] == ("metadata.version", 30)
-    assert all(0 < level <= SERVED[name] for name, level in BOOTSTRAP_LEVELS)
-    assert advertised_features()["metadata.version"] == (7, 30)
-    assert all(level > 0 for _, level in advertised_features().values())
-
-
-def test_clients_are_told_no_level_that_is_not_served() -> None:
-    finalised = {name: highest for name, (_, highest) in SUPPORTED.items()}
-    assert served_levels(finalised) == {name: SERVED[name] for name in SERVED if SERVED[name]}
-    assert served_levels({"metadata.version": 20}) == {"metadata.version": 20}
 
 
 def test_a_cluster_of_a_later_kafka_is_refused() -> None:

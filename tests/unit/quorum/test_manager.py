@@ -43,7 +43,7 @@ async def test_a_new_cluster(make_node: Any, tmp_path: Path) -> None:
     assert node.quorum.is_leader
     assert image.features == dict(BOOTSTRAP_LEVELS)
     assert image.cluster_configs == {"min.insync.replicas": "1"}
-    assert (image.offset, image.epoch) == (7, 1)
+    assert (image.offset, image.epoch) == (9, 1)
     assert names(node) == [
         "-",
         "BeginTransactionRecord",
@@ -142,7 +142,7 @@ async def test_dynamic_voters(make_node: Any) -> None:
     first = await make_node(controller_quorum_bootstrap_servers="localhost:9093")
     assert first.quorum.node.kraft_version == 1
     assert first.quorum.image.features["kraft.version"] == 1
-    assert first.quorum.image.offset == 9, "leader change, kraft.version, voters, bootstrap"
+    assert first.quorum.image.offset == 11, "leader change, kraft.version, voters, bootstrap"
     (voter,) = first.quorum.node.voters
     assert voter.directory_id == first.storage.metadata_directory_id
     assert voter.endpoints == (("CONTROLLER", "localhost", 9093),)

@@ -214,6 +214,8 @@ def test_bootstrap_records(tmp_path: Path) -> None:
         ("metadata.version", 30),
         ("eligible.leader.replicas.version", 1),
         ("group.version", 1),
+        ("share.version", 1),
+        ("streams.version", 1),
         ("transaction.version", 2),
     ]
     (tmp_path / "bootstrap.checkpoint").unlink()

@@ -11,6 +11,7 @@ import pytest
 
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import Declared
+from minikafka.settings.resources import group_settings, limits
 from minikafka.settings.topic import TopicSettings
 
 PACKAGE = Path(__file__).parents[3] / "minikafka"
@@ -99,6 +100,11 @@ def test_broker_settings() -> None:
     for topic_key in acted_upon(TopicSettings):
         for default in TopicSettings.declarations[topic_key].synonyms:
             keys |= {default, *declared[default].synonyms}
+    # So is a group's key by way of GroupConfigs; its limits act when it is set.
+    for group_key in group_settings():
+        keys.update(filter(None, limits(group_key)))
+        if group_key.replace(".", "_") in read and f"group.{group_key}" in declared:
+            keys.add(f"group.{group_key}")
     keys |= THROUGH_OTHERS
     assert acted_upon(BrokerSettings) == keys
 

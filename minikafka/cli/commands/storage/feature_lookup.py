@@ -11,7 +11,6 @@ from minikafka.cli.exits import ToolError
 from minikafka.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     METADATA_VERSION,
-    SERVED,
     SUPPORTED,
 )
 from minikafka.metadata.record_versions import FEATURE_4_0_IV1
@@ -22,7 +21,7 @@ _NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_
 
 def version_mapping(release: str | None) -> Iterator[str]:
     """A line for each feature; the newest release if none is named. ToolError."""
-    level = SERVED[METADATA_VERSION] if release is None else release_level(release)
+    level = SUPPORTED[METADATA_VERSION][1] if release is None else release_level(release)
     yield f"{METADATA_VERSION}={level} ({release or release_name(level)})"
     for name, found in features_begun_with(level).items():
         yield f"{name}={found}"

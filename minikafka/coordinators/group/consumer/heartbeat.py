@@ -20,7 +20,6 @@ from minikafka.coordinators.group.consumer.member import (
     LEAVE_GROUP_STATIC_EPOCH,
     CurrentAssignment,
 )
-from minikafka.coordinators.group.group_configs import HEARTBEAT_INTERVAL
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
     Assignment,
@@ -76,7 +75,9 @@ def heartbeat(
     response = ConsumerGroupHeartbeatResponse(
         member_id=member.member_id,
         member_epoch=member.assignment.epoch,
-        heartbeat_interval_ms=state.configs.milliseconds(request.group_id, HEARTBEAT_INTERVAL),
+        heartbeat_interval_ms=state.configs.number(
+            request.group_id, "consumer.heartbeat.interval.ms"
+        ),
     )
     if _is_full(request) or not member.assignment.has_same_partitions(old):
         response.assignment = _assignment(member)

@@ -8,7 +8,6 @@ from minikafka.coordinators.group.assignors import range as range_assignor
 from minikafka.coordinators.group.assignors import uniform
 from minikafka.coordinators.group.assignors.model import Subscriber
 from minikafka.coordinators.group.consumer import records
-from minikafka.coordinators.group.group_configs import ASSIGNMENT_INTERVAL
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -40,7 +39,7 @@ def is_due(state: GroupsState, group: ConsumerGroup, now: CurrentTime) -> bool:
     """Whether there is something to assign, and the last assignment is old enough."""
     if group.epoch <= group.assignment_epoch:
         return False
-    interval_ms = state.configs.milliseconds(group.group_id, ASSIGNMENT_INTERVAL)
+    interval_ms = state.configs.number(group.group_id, "consumer.assignment.interval.ms")
     # A wall clock may be set back.
     return not 0 <= now.wall_ms - group.assignment_wall_ms < interval_ms
 
