@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools test-kit bench answers clean
+.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools metrics test-kit bench answers clean
 
 ##@ Every day
 
@@ -30,7 +30,7 @@ check: $(VENV)/.check  ## format, lint, types, layering, tidiness
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
-		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison)
+		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	$(BIN)/lint-imports
 	$(PYTEST) tests/test_tidy.py
@@ -83,6 +83,9 @@ setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafk
 
 tools: foreign  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
+
+metrics: $(VENV)/.test  ## a real Prometheus scrapes three nodes under load; about three minutes
+	PYTHONPATH=tests $(BIN)/python -m long_runs.metrics
 
 cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut off under load; as root for the cuts
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000

@@ -19,7 +19,6 @@ REQUIREMENTS: Final = {
     "opentelemetry": ("opentelemetry-api>=1.20",),
     "security": _SECURITY,
     "console": (_HTTP,),
-    "metrics": ("prometheus-client>=0.21",),
     "cli": ("rich>=13.7",),
     "bench": (
         *_COMPRESSION,

@@ -76,6 +76,8 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/experiments/report/files.py", rules.imports, "charts", _OPTIONAL),
     ("minikafka/sim/*", rules.exceptions, "Exception", "the loop outlives what runs on it"),
     ("minikafka/broker/main.py", rules.imports, "run_command", "it prepares for the imports"),
+    ("minikafka/broker/broker.py", rules.imports, "MetricsEndpoint", _OPTIONAL),
+    ("minikafka/broker/process.py", rules.imports, "notifying_systemd", _OPTIONAL),
     ("minikafka/broker/banner.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/raft/election_state.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/broker/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),

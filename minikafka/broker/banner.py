@@ -7,7 +7,12 @@ Addresses = Sequence[tuple[str, str, int]]
 """(listener, host, port) each."""
 
 
-def ready_line(addresses: Addresses, controllers: Addresses, log_dirs: Sequence[str]) -> str:
+def ready_line(
+    addresses: Addresses,
+    controllers: Addresses,
+    log_dirs: Sequence[str],
+    metrics: str | None = None,
+) -> str:
     """One line of JSON; `bootstrap` and `port` are those of the first listener for clients."""
     import json
 
@@ -20,18 +25,26 @@ def ready_line(addresses: Addresses, controllers: Addresses, log_dirs: Sequence[
             "listeners": listeners,
             "log_dirs": list(log_dirs),
             "pid": os.getpid(),
+            **({} if metrics is None else {"metrics": metrics}),
         }
     )
 
 
 def banner(
-    addresses: Addresses, controllers: Addresses, log_dirs: Sequence[str], *, temporary: bool
+    addresses: Addresses,
+    controllers: Addresses,
+    log_dirs: Sequence[str],
+    metrics: str | None = None,
+    *,
+    temporary: bool,
 ) -> str:
     """Where clients connect, and three ways to try it, in at most ten lines."""
     places = ", ".join(f"{shown(host)}:{port}" for _, host, port in addresses)
     kept = "a temporary directory, gone at the end" if temporary else ", ".join(log_dirs)
     does = f"listens on {places}" if addresses else "runs as a controller"
     lines = [f"minikafka {does}; data in {kept}. Ctrl-C stops it."]
+    if metrics is not None:
+        lines.append(f"Its metrics are at http://{metrics}/metrics.")
     if addresses:
         _, host, port = addresses[0]
         at = f"{shown(host)}:{port}"

@@ -18,7 +18,7 @@ import logging
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minikafka.broker.dynamic_config import DynamicBrokerConfig
 from minikafka.broker.log_directories import LogDirectories
@@ -30,6 +30,7 @@ from minikafka.controller_server.server import ControllerServer
 from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.metadata.image import MetadataImage
+from minikafka.metrics.status import NodeStatus, Phase
 from minikafka.network.listeners import Address, ListenError, Listeners
 from minikafka.protocol.errors import KafkaError
 from minikafka.quorum.cluster_id import find_cluster_id
@@ -47,6 +48,9 @@ from minikafka.services.node_services import ControllerServices
 from minikafka.settings.broker import BrokerSettings
 from minikafka.settings.declare import SettingError
 from minikafka.settings.keys.authorizer import require_known_authorizer
+
+if TYPE_CHECKING:
+    from minikafka.metrics.endpoint import MetricsEndpoint
 
 logger = logging.getLogger("minikafka.broker")
 
@@ -71,6 +75,7 @@ class Broker:
 
     `addresses` are (listener, host, port) of the client listeners once started. `failed` gets the
     exception that the node cannot live with. `controller` is None on a node without that role.
+    `status` says how far its start or stop has come.
     """
 
     failed: asyncio.Future[None]
@@ -100,6 +105,8 @@ class Broker:
         self._random = random
         self._given_age_clock = age_clock
         self._intercept = intercept
+        self.status = NodeStatus()
+        self._metrics: MetricsEndpoint | None = None
         self.controller: ClusterController | None = None
         self._controllers: Listeners | None = None
         self._quorum: RaftManager | None = None
@@ -116,6 +123,11 @@ class Broker:
     def controller_addresses(self) -> list[Address]:
         """Where the quorum and brokers reach this node's controller, once started."""
         return [] if self._controllers is None else self._controllers.addresses
+
+    @property
+    def metrics_addresses(self) -> list[Address]:
+        """Where /metrics is served, if it is."""
+        return [] if self._metrics is None else [self._metrics.address]
 
     @property
     def unauthenticated(self) -> list[str]:
@@ -141,7 +153,9 @@ class Broker:
             require_known_authorizer(self._settings)
             self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
             self._security.is_starting = True
+            self._serve_metrics()
             await self._start()
+            self.status.enter(Phase.RUNNING)
             self._security.is_starting = False
         except _REASONS as error:
             await self._close()
@@ -154,6 +168,7 @@ class Broker:
         settings = self._settings
         storage = await self._open_storage()
         quorum, channel = await self._start_quorum(storage)
+        self.status.quorum = quorum
         if settings.is_broker:
             assert self._log_directories is not None, "opened with the storage"
             server = self._server = BrokerServer(
@@ -167,6 +182,7 @@ class Broker:
                 random=self._random,
                 scope=self._scope,
                 dynamic_config=self._dynamic_config,
+                status=self.status,
                 intercept=self._intercept,
             )
             of_node = self._of_node(storage, quorum.image, controller=channel)
@@ -217,6 +233,7 @@ class Broker:
                 scope=self._scope,
             )
             self._controllers = server.listeners
+            self.status.listeners.append(server.listeners)
             self._dynamic_config.follow(server.listeners.reconfigure)
         channel = self._to_controller = NodeToControllerChannel(
             own=None if server is None else server.controller,
@@ -238,6 +255,8 @@ class Broker:
             # A broker that has failed, or stops a second time, has nothing left to hand over.
             is_running = self._quorum is not None and not self.failed.done()
             await self._server.stop(is_controlled=is_running)
+        else:
+            self.status.enter(Phase.CLOSING)
         if self._to_controller is not None:
             self._to_controller.close()
         if self._quorum is not None:
@@ -256,6 +275,8 @@ class Broker:
 
     async def _close(self) -> None:
         """Close everything, whether it was stopped cleanly or not; users before what they use."""
+        if self._metrics is not None:
+            self._metrics.close()
         if self._server is not None:
             self._server.listeners.close()
         if self._controllers is not None:
@@ -278,10 +299,20 @@ class Broker:
 
     # -- parts of the start ---------------------------------------------------------------------
 
+    def _serve_metrics(self) -> None:
+        if self._settings.minikafka_metrics_port >= 0:
+            from minikafka.metrics.endpoint import MetricsEndpoint
+
+            self._metrics = MetricsEndpoint(
+                self._settings, self.status, self._disk, self._wall_clock
+            )
+
     async def _open_storage(self) -> Storage:
         settings, cluster_id = self._settings, self._given_cluster_id
         if cluster_id is None and lacks_cluster_id(settings, self._disk):
+            self.status.enter(Phase.FINDING_CLUSTER)
             cluster_id = await find_cluster_id(settings, self._security.to_controllers)
+        self.status.enter(Phase.OPENING)
         storage = prepare_storage(
             settings,
             self._disk,

@@ -15,6 +15,7 @@ a cluster of its own on port 9092 with its data in ./data.
                          and one replica, no rebalance delay, data in a temporary directory
   --port PORT            listen on this port instead of 9092; 0: a free one (without a file only);
                          the controller takes a free port besides
+  --metrics-port PORT    serve /metrics, /livez and /readyz there, without a login; 0: a free one
   --banner               say on stdout where clients connect, also when it is no terminal
   --json                 say it as one line of JSON, when ready; the default with --dev or
                          --port 0 if stdout is no terminal
@@ -72,7 +73,7 @@ def parse_command_line(words: Sequence[str]) -> CommandLine:
             setattr(line, "help" if option == "-h" else option[2:], True)
         elif word in ("--exit-with-parent", "--no-exit-with-parent"):
             line.exit_with_parent = word == "--exit-with-parent"
-        elif option in ("--override", "--cluster-id", "--port"):
+        elif option in ("--override", "--cluster-id", "--port", "--metrics-port"):
             if not equals:
                 if not rest:
                     raise UsageError(f"{option} wants a value")
@@ -94,7 +95,9 @@ def _take(line: CommandLine, option: str, value: str) -> None:
         line.overrides.append(value)
     elif option == "--cluster-id":
         line.cluster_id = value
-    elif value.isdecimal() and int(value) < 65536:
+    elif not value.isdecimal() or int(value) > 65535:
+        raise UsageError(f"{option} wants a number up to 65535, not {value}")
+    elif option == "--port":
         line.port = value
     else:
-        raise UsageError(f"--port wants a number up to 65535, not {value}")
+        line.overrides.append(f"minikafka.metrics.port={value}")

@@ -12,11 +12,11 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from importlib.util import find_spec
 
 from minikafka import __version__
-from minikafka.broker.banner import Addresses
+from minikafka.broker.banner import Addresses, shown
 from minikafka.broker.broker import Broker
 from minikafka.broker.server import StartError
 from minikafka.extras import install_hint
@@ -32,8 +32,9 @@ from minikafka.settings.broker import BrokerSettings
 
 STOPPED, FAILED = 0, 1
 
-Announcement = Callable[[Addresses, Addresses, Sequence[str]], str]
-"""Makes the text for stdout from the clients' and the controller's addresses, and `log.dirs`."""
+Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
+"""Makes the text for stdout from the clients' and the controller's addresses, `log.dirs`, and
+`host:port` of the metrics."""
 
 #: objects that must be made before the collector looks at them: what a broker makes for a request
 #: is gone with its answer, by reference counting alone. A pass over so many takes 2 to 3 ms.
@@ -97,6 +98,24 @@ async def _serve(
         wall_clock=WallClock(),
         random=random_source(),
     )
+    with _service_manager(broker):
+        return await _start_and_stop(broker, settings, announce, stop_signal)
+
+
+def _service_manager(broker: Broker) -> AbstractContextManager[None]:
+    if not os.environ.get("NOTIFY_SOCKET"):
+        return nullcontext()
+    from minikafka.broker.systemd import notifying_systemd
+
+    return notifying_systemd(broker.status)
+
+
+async def _start_and_stop(
+    broker: Broker,
+    settings: BrokerSettings,
+    announce: Announcement | None,
+    stop_signal: asyncio.Future[int],
+) -> int:
     try:
         if not await _start(broker, stop_signal):
             return STOPPED
@@ -177,7 +196,10 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
     if announce is not None:
         names = {listener.name for listener in settings.broker_listeners()}
         clients = [address for address in broker.addresses if address[0] in names]
-        text = announce(clients, broker.controller_addresses, settings.log_dirs)
+        metrics = next(
+            (f"{shown(host)}:{port}" for _, host, port in broker.metrics_addresses), None
+        )
+        text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
         with suppress(BrokenPipeError):  # nobody wants to know
             os.write(sys.stdout.fileno(), os.fsencode(text + "\n"))
 

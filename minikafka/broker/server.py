@@ -14,6 +14,7 @@ from minikafka.broker.lifecycle import BrokerLifecycleManager
 from minikafka.broker.replication import start_replication
 from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.metadata.features import levels_to_raise
+from minikafka.metrics.status import Phase
 from minikafka.network.listeners import Listeners
 from minikafka.replication.fetch_session import FetchSessionCache
 from minikafka.runtime.entropy import random_uuid
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.metadata.delta import MetadataDelta
     from minikafka.metadata.image import MetadataImage
+    from minikafka.metrics.status import NodeStatus
     from minikafka.quorum.manager import RaftManager
     from minikafka.quorum.storage import Storage
     from minikafka.replication.partition import Partition
@@ -64,6 +66,7 @@ class BrokerServer:
         random: Random,
         scope: Scope,
         dynamic_config: DynamicBrokerConfig,
+        status: NodeStatus,
         intercept: Callable[[Dispatcher], Interceptor] | None,
     ) -> None:
         self._settings = settings
@@ -74,9 +77,11 @@ class BrokerServer:
         self._random = random
         self._scope = scope
         self._dynamic_config = dynamic_config
+        self._status = status
         self._intercept = intercept
         self._services: BrokerServices | None = None
         self.listeners = Listeners(settings, security)
+        status.listeners.append(self.listeners)
         self._lifecycle = BrokerLifecycleManager(
             settings=settings,
             cluster_id=storage.cluster_id,
@@ -107,7 +112,9 @@ class BrokerServer:
         await self.listeners.take_ports(self._settings.broker_listeners())
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
+        self._status.enter(Phase.REGISTERING)
         await _unless_failed(failed, lifecycle.register(self.listeners.advertised()))
+        self._status.enter(Phase.RECOVERING)
         replicas = self._logs.load(quorum.image)
         quorum.on_publish(replicas.publish)
         self._dynamic_config.follow(self._limit_connections)
@@ -127,7 +134,7 @@ class BrokerServer:
             purgatory=self._purgatory,
             **of_node,
         )
-        dispatcher = Dispatcher(services, SERVED)
+        dispatcher = self._status.dispatcher = Dispatcher(services, SERVED)
         coordinators = (services.groups, services.transactions, services.share_coordinators)
         for each in coordinators:
             quorum.on_publish(each.publish)
@@ -143,6 +150,7 @@ class BrokerServer:
             controller=self._controller,
         )
         self._scope.spawn(assignments.run(), "assign replicas to directories")
+        self._status.enter(Phase.UNFENCING)
         await _unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
@@ -156,12 +164,14 @@ class BrokerServer:
     async def stop(self, *, is_controlled: bool) -> None:
         """Move the leaderships away if `is_controlled`; answer parked requests, take no more."""
         if is_controlled and self._settings.controlled_shutdown_enable:
+            self._status.enter(Phase.HANDING_OVER)
             try:
                 await self._lifecycle.shut_down(
                     SHUTDOWN_TIMEOUT_S, may_have_majority=self._quorum.may_have_majority
                 )
             except OSError as error:
                 logger.error("no controlled shutdown: %s", error)
+        self._status.enter(Phase.CLOSING)
         if self._services is not None:
             self._services.groups.close()
             self._services.transactions.close()

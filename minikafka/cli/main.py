@@ -34,6 +34,7 @@ usage: minikafka <command> [arguments]
   acls      list, add, remove
   users     list, set, delete: the passwords for SCRAM
   quotas    describe, alter: of users, client ids and addresses
+  monitoring  write a scrape configuration and alerts for Prometheus, a dashboard for Grafana
   storage   format data directories, say what is in them, make ids
   dump-log  print what is in log segments, indexes and snapshots
   bench     answer questions about Kafka by experiment: list, run, report, profile
@@ -54,6 +55,7 @@ _TOOLS: Final = (
     "acls",
     "users",
     "quotas",
+    "monitoring",
     "storage",
     "dump-log",
     "bench",

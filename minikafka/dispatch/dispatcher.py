@@ -32,7 +32,8 @@ class Dispatcher:
     """Serves the frames of one kind of listener: for clients, or for the quorum when its services
     are the controller's.
 
-    `interceptor`, which only the test kit sets, gets every request in the place of `handle`.
+    `interceptor` gets every request in the place of `handle`. The test kit sets it, and so does
+    `metrics` for the few requests that it times.
     """
 
     __slots__ = (

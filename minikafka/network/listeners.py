@@ -17,9 +17,10 @@ from minikafka.network.limits import (
 from minikafka.network.server import Server
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from minikafka.metadata.image import QuotaEntity
+    from minikafka.network.connection import Connection
     from minikafka.network.exchange import Exchange, Serve
     from minikafka.security.listener import ListenerSecurity
     from minikafka.security.node import NodeSecurity
@@ -59,6 +60,11 @@ class Listeners:
     def addresses(self) -> list[Address]:
         """Where it listens; ports are those that the system has given."""
         return [(name, told.host, self._ports[name]) for name, told in self.configured.items()]
+
+    @property
+    def connections(self) -> Collection[Connection]:
+        """Those that were let in."""
+        return self._server.connections
 
     def unauthenticated(self) -> list[str]:
         """`NAME://host:port` of those where other machines get in without saying who they are."""

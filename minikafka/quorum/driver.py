@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from minikafka.metadata.delta import MetadataDelta
     from minikafka.quorum.log import RaftLog
     from minikafka.quorum.replay import MetadataReplay
+    from minikafka.quorum.traffic import QuorumTraffic
     from minikafka.raft.effects import Apply, Effects, Persist, SnapshotChunk
     from minikafka.raft.events import Event
     from minikafka.raft.node import RaftNode
@@ -69,6 +70,7 @@ class RaftDriver:
         channel_builder: ChannelBuilder,
         request_timeout_s: float,
         scope: Scope,
+        traffic: QuorumTraffic,
         apply: Callable[[Apply], None],
         on_load: Callable[[MetadataDelta], None],
         on_step: Callable[[], None],
@@ -79,6 +81,7 @@ class RaftDriver:
         self._replay = replay
         self._cluster_id = cluster_id
         self._scope = scope
+        self._traffic = traffic
         self._apply = apply
         self._on_load = on_load
         self._on_step = on_step
@@ -194,6 +197,7 @@ class RaftDriver:
                 scope=self._scope,
                 address_of=self._address_of,
                 on_outcome=self.enqueue,
+                traffic=self._traffic,
             )
         return self._connected_peers
 

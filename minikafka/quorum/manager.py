@@ -27,6 +27,7 @@ from minikafka.quorum.majority_check import majority_may_be_up
 from minikafka.quorum.replay import MetadataReplay
 from minikafka.quorum.snapshots import MetadataSnapshots
 from minikafka.quorum.storage import StorageError
+from minikafka.quorum.traffic import QuorumTraffic
 from minikafka.raft.effects import Committed, Deposed, Elected
 from minikafka.raft.events import AppendRequested, KRaftVersionUpgradeRequested, ResignRequested
 from minikafka.raft.node import RaftNode
@@ -105,6 +106,7 @@ class RaftManager:
         self.on_elected: Callable[[EpochChange], None] = self._elected.append
         self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
+        self.traffic = QuorumTraffic()
         self._leader = (-1, -1)
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
         self._driver: RaftDriver | None = None
@@ -190,6 +192,7 @@ class RaftManager:
             channel_builder=self.channel_builder,
             request_timeout_s=self._settings.controller_quorum_request_timeout_ms / 1000,
             scope=self._scope,
+            traffic=self.traffic,
             apply=self._apply,
             on_load=self._publish,
             on_step=self._notify_leader_change,
@@ -288,9 +291,12 @@ class RaftManager:
             return
         if not self.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
-        waiter = asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        waiter, began_s = loop.create_future(), loop.time()
         self._waiting.add(offset + 1, waiter)
         await waiter
+        self.traffic.commits += 1
+        self.traffic.commit_wait_s += loop.time() - began_s
 
     def _address_of(self, node_id: int) -> tuple[str, int] | None:
         if node_id < -1:

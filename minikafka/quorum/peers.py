@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from minikafka.protocol.types import Buffer, Message
+    from minikafka.quorum.traffic import QuorumTraffic
     from minikafka.raft.effects import SendApiVersions
     from minikafka.runtime.tasks import Scope
     from minikafka.security.channel_builder import ChannelBuilder
@@ -48,6 +49,7 @@ class QuorumPeers:
         scope: Scope,
         address_of: Callable[[int], tuple[str, int] | None],
         on_outcome: Outcome,
+        traffic: QuorumTraffic,
     ) -> None:
         self._client_id = f"raft-client-{node_id}"
         self._channel_builder = channel_builder
@@ -55,6 +57,7 @@ class QuorumPeers:
         self._scope = scope
         self._address_of = address_of
         self._on_outcome = on_outcome
+        self._traffic = traffic
         self._peers: dict[int, _Peer] = {}
         self._is_closed = False
 
@@ -141,8 +144,12 @@ class QuorumPeers:
             if frame is None:
                 self._report(RequestFailed(peer.node_id, message))
             else:
+                self._traffic.responses += 1
+                self._traffic.response_bytes += len(frame) - position
                 self._report(ResponseReceived(peer.node_id, message, read(frame, position)[0]))
 
+        self._traffic.requests += 1
+        self._traffic.request_bytes += sum(map(len, body))
         channel.submit(message.api_key, version, body, self._timeout_s, deliver)
 
     def _report(self, outcome: ResponseReceived | RequestFailed | ApiVersionsReceived) -> None:

@@ -108,6 +108,10 @@ class RecordAppender:
         except OSError as error:
             self._replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        if (traffic := partition.traffic) is not None:
+            traffic.produce_requests += 1
+            traffic.bytes_in += len(batch)
+            traffic.messages_in += header.record_count
         self._purgatory.appended(partition)
         return appended
 

@@ -30,6 +30,7 @@ from minikafka.settings.topic import TopicSettings
 
 if TYPE_CHECKING:
     from minikafka.log.partition_log import PartitionLog
+    from minikafka.replication.topic_traffic import TopicTraffic
 
 NO_LEADER = -1
 NO_EPOCH = -1
@@ -73,6 +74,7 @@ class Partition:
         "throttled_as_leader",
         "topic",
         "topic_id",
+        "traffic",
         "waiting_deletions",
         "waiting_produces",
         "watchers",
@@ -116,6 +118,7 @@ class Partition:
         self.flush_to = 0
         # How the host is asked for one.
         self.flush_soon: Callable[[Partition], None] = lambda partition: None
+        self.traffic: TopicTraffic | None = None
         self.configure(log.settings)
 
     def __repr__(self) -> str:

@@ -13,6 +13,7 @@ from math import inf
 from typing import TypeAlias, TypeVar
 
 from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.runtime.tasks import let_loop_poll
 
 ResultT = TypeVar("ResultT")
 Steps: TypeAlias = Generator[None, None, ResultT]
@@ -32,6 +33,19 @@ def run_in_slices(steps: Steps[None]) -> None:
         if abs(time_ns() - began_ns) >= slice_ns:  # the clock may have been set back
             asyncio.get_running_loop().call_soon(run_in_slices, steps)
             return
+
+
+async def in_slices(steps: Iterator[None]) -> None:
+    """The same in the caller's task, which gets the errors and may be cancelled. It gives way at
+    the end too, so that the slices of consecutive works do not add up.
+    """
+    time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
+    began_ns = time_ns()
+    for _ in steps:
+        if abs(time_ns() - began_ns) >= slice_ns:
+            await let_loop_poll()
+            began_ns = time_ns()
+    await let_loop_poll()
 
 
 @contextmanager

@@ -22,7 +22,7 @@ from minikafka.testing.ipc.shared_files import Event, EventLog
 from minikafka.testing.ipc.specs import NodeSpec, PartitionInfo
 from minikafka.testing.other_tools import real_import, real_os
 from minikafka.testing.processes.launcher import Launcher
-from minikafka.testing.processes.layout import HOST, node_config, reserve_ports
+from minikafka.testing.processes.layout import HOST, METRICS_PORT, Ports, node_config, reserve_ports
 from minikafka.testing.processes.nodes import Nodes
 from minikafka.testing.processes.options import (
     ClusterOptions,
@@ -56,6 +56,8 @@ class Cluster:
     """The value for `bootstrap.servers`."""
     addresses: dict[int, str]
     """`host:port` by node."""
+    metrics_addresses: dict[int, str]
+    """`host:port` of /metrics, /livez and /readyz, by node with `minikafka.metrics.port`."""
     pids: Mapping[int, int]
     """Process ids of the nodes that are up."""
     faults: Faults
@@ -104,7 +106,11 @@ class Cluster:
         if self._resources is not None:
             raise ClusterError("the cluster is running already")
         with ExitStack() as resources:
-            nodes, self.addresses, self.keys = _launch(self.options, self._launcher, resources)
+            ports, metrics = reserve_ports(self.options.configs, self.options.port, resources)
+            nodes, self.keys = _launch(self.options, ports, metrics, self._launcher, resources)
+            host = self.options.advertised_host
+            self.addresses = {node: f"{host}:{own.client}" for node, own in ports.items()}
+            self.metrics_addresses = {node: f"{HOST}:{port}" for node, port in metrics.items()}
             access = Access(nodes, self.keys)
             access.set_up()
             self.bootstrap = ",".join(self.addresses.values())
@@ -354,13 +360,16 @@ class AsyncCluster:
 
 
 def _launch(
-    options: ClusterOptions, launcher: Launcher | None, resources: ExitStack
-) -> tuple[Nodes, dict[int, str], Keys | None]:
-    """Nodes that serve, their addresses and keys; `resources` ends them."""
+    options: ClusterOptions,
+    ports: Mapping[int, Ports],
+    metrics_ports: Mapping[int, int],
+    launcher: Launcher | None,
+    resources: ExitStack,
+) -> tuple[Nodes, Keys | None]:
+    """Nodes that serve, and their keys; `resources` ends them."""
     if launcher is None:
         launcher = Launcher()
         resources.callback(launcher.close)
-    ports = reserve_ports(options.configs, options.port, resources)
     cluster_id = urlsafe_b64encode(random_uuid(random_source()).bytes).decode().rstrip("=")
     directory = f"{launcher.call('directory')}/cluster-{cluster_id}"
     real_os.mkdir(directory)
@@ -376,7 +385,8 @@ def _launch(
             node_id=node,
             cluster_id=cluster_id,
             directory=directory,
-            config=node_config(node, ports, directory, options, keys),
+            config=node_config(node, ports, directory, options, keys)
+            | ({METRICS_PORT: str(metrics_ports[node])} if node in metrics_ports else {}),
             features=options.features,
             api_versions=options.api_versions,
             node_by_port={port: owner for owner, own in ports.items() for port in own},
@@ -391,8 +401,7 @@ def _launch(
     for node in nodes.ids:
         nodes.start(node)
     nodes.settle()
-    addresses = {node: f"{options.advertised_host}:{own.client}" for node, own in ports.items()}
-    return nodes, addresses, keys
+    return nodes, keys
 
 
 def _remove(launcher: Launcher, directory: str) -> None:

@@ -60,6 +60,7 @@ class HttpApi(ThreadingTCPServer):
             "bootstrap": self._cluster.bootstrap,
             "brokers": self._cluster.addresses,
             "url": f"http://{HOST}:{self.server_address[1]}",
+            **({"metrics": metrics} if (metrics := self._cluster.metrics_addresses) else {}),
             **({"properties": self._properties} if self._properties else {}),
         }
 

@@ -31,6 +31,8 @@ BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",
+    "minikafka.metrics.host": "cluster/test_probes.py",
+    "minikafka.metrics.port": "cluster/test_metrics.py",
     "minikafka.send.path": "cluster/test_wire_bad_input.py",
     "minikafka.uvloop.enable": "unit/broker/test_main_process.py",
 }

@@ -162,6 +162,11 @@ def _response(
             )
         data = _partition_data(fetch.index, result)
         topic.partitions.append(data)
+        if fetch.partition is not None and (traffic := fetch.partition.traffic) is not None:
+            if isinstance(result, KafkaError):
+                traffic.fetch_refused(result.code)
+            else:
+                traffic.fetched(result.size, partitions.replica_id == CONSUMER)
         if data.error_code:
             failed.append((fetch, data))
     response = FetchResponse(session_id=partitions.session_id, responses=list(topics.values()))

@@ -136,6 +136,8 @@ def _append(
             appended = append(requested, records, acks, context.version, context.client_id, state)
         except KafkaError as error:
             results.append((requested, failure := error))
+            if requested.partition is not None and requested.partition.traffic is not None:
+                requested.partition.traffic.produce_refused(error.code)
             continue
         results.append((requested, appended))
         assert requested.partition is not None, "it has been appended to"

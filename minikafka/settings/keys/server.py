@@ -208,3 +208,19 @@ class ServerSettings(Declared):
         internal=True,
         doc="What is written to stderr: this level and above.",
     )
+    minikafka_metrics_port = setting(
+        "minikafka.metrics.port",
+        -1,
+        kind=INT,
+        at_least=-1,
+        at_most=65535,
+        internal=True,
+        doc="The HTTP port of /metrics, /livez and /readyz, which have no login; -1: none, 0: a "
+        "free one.",
+    )
+    minikafka_metrics_host = optional(
+        "minikafka.metrics.host",
+        kind=STRING,
+        internal=True,
+        doc="The address of that port; empty: all. Unset, it is that of the first listener.",
+    )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
 
 HOST: Final = "127.0.0.1"
+METRICS_PORT: Final = "minikafka.metrics.port"
 
 _DEFAULTS: Final = {
     # A paused or cut-off node is noticed in seconds, and a busy machine is not mistaken for one.
@@ -41,8 +42,12 @@ class Ports(NamedTuple):
     controller: int
 
 
-def reserve_ports(nodes: Collection[int], first_port: int, until: ExitStack) -> dict[int, Ports]:
-    """Ports by node id: those for clients from `first_port` on, or any for 0. ClusterError.
+def reserve_ports(
+    nodes: Mapping[int, Mapping[str, str]], first_port: int, until: ExitStack
+) -> tuple[dict[int, Ports], dict[int, int]]:
+    """Ports by node id: those for clients from `first_port` on, or any for 0. Then the ports of
+    metrics, for the nodes whose settings ask for one; those that name the same get them in a row.
+    ClusterError.
 
     Linux lets a node listen on a port that is also bound here. So nobody else is given the port,
     even while the node is down, and connections are refused then. Elsewhere it must be released.
@@ -60,9 +65,14 @@ def reserve_ports(nodes: Collection[int], first_port: int, until: ExitStack) -> 
 
         clients = {node: reserve(first_port and first_port + n) for n, node in enumerate(nodes)}
         ports = {node: Ports(port, reserve(), reserve()) for node, port in clients.items()}
+        metrics: dict[int, int] = {}
+        for node, config in nodes.items():
+            if (wanted := config.get(METRICS_PORT, "")).isdecimal():
+                earlier = sum(nodes[other][METRICS_PORT] == wanted for other in metrics)
+                metrics[node] = reserve(int(wanted) and int(wanted) + earlier)
         if sys.platform == "linux":
             until.push(held.pop_all())
-        return ports
+        return ports, metrics
 
 
 def node_config(

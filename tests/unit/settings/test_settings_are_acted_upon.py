@@ -47,6 +47,7 @@ RECONFIGURED = {
 #: where a change means nothing, or is looked up
 STARTED_WITH = {
     ("api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
+    ("metrics/endpoint.py", "listeners"),  # its port stays where it is
     ("quorum/batches.py", "producer_id_expiration_ms"),  # the metadata log has no producers
     ("testing/node/security.py", "listeners"),  # those that the test kit has configured
 }

@@ -17,6 +17,13 @@ def parser() -> ArgumentParser:
         help="the first broker's; the others take those that follow, controllers those from 1000 "
         "above; 0: free ones (default: 9092, or 9192, 9292, … while others listen there)",
     )
+    found.add_argument(
+        "--metrics-port",
+        type=int,
+        metavar="PORT",
+        help="serve /metrics, /livez and /readyz, without a login: the first broker there, the "
+        "others on those that follow; 0: free ones",
+    )
     found.add_argument("--data", metavar="DIR", help="data, settings and logs (default: ./cluster)")
     found.add_argument(
         "--dev",
@@ -32,6 +39,17 @@ def parser() -> ArgumentParser:
         metavar="KEY=VALUE",
         help="a setting of every broker; may be repeated",
     )
+    _add_test_cluster(found)
+    found.add_argument(
+        "--exit-with-parent",
+        action=BooleanOptionalAction,
+        help="stop when the process that has started it ends (default: with temporary data, "
+        "unless started in the background)",
+    )
+    return found
+
+
+def _add_test_cluster(found: ArgumentParser) -> None:
     found.add_argument(
         "--faults",
         action="store_true",
@@ -63,10 +81,3 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--http-port", type=int, metavar="PORT", help="for --faults (default: a free one)"
     )
-    found.add_argument(
-        "--exit-with-parent",
-        action=BooleanOptionalAction,
-        help="stop when the process that has started it ends (default: with temporary data, "
-        "unless started in the background)",
-    )
-    return found

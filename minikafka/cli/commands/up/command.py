@@ -32,6 +32,7 @@ from minikafka.settings.presets import DEV, replicated, voter_count
 HOST: Final = "127.0.0.1"
 DATA_DIRECTORY: Final = "cluster"
 _CONTROLLERS_ABOVE: Final = 1000
+_METRICS_PORT: Final = "minikafka.metrics.port"
 _PORTS: Final = (12_000, 32_000)
 _DEFAULT_PORTS: Final = range(9092, 10_000, 100)
 
@@ -42,6 +43,7 @@ class Planned(NamedTuple):
     node_id: int
     port: int
     controller_port: int
+    metrics_port: int | None = None
 
 
 def run(options: Namespace) -> int:
@@ -70,8 +72,13 @@ def run(options: Namespace) -> int:
         if is_temporary:
             directory = until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
         place = Path(directory).absolute()
-        brokers = plan(options.brokers, port)
+        brokers = with_metrics(plan(options.brokers, port), options)
         lay_out(place, brokers, shared_settings(brokers, options))
+        for node_id, *_, metrics_port in brokers:
+            if metrics_port is not None:
+                sys.stderr.write(
+                    f"minikafka up: broker {node_id}: http://{HOST}:{metrics_port}/metrics\n"
+                )
         return Supervisor([_command(place, broker) for broker in brokers], str(place)).run(parent)
 
 
@@ -85,10 +92,19 @@ def plan(count: int, port: int) -> list[Planned]:
     return [Planned(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
 
 
+def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
+    """With the ports of `--metrics-port`, or of its setting: in a row, or free ones for 0."""
+    given, count = _overrides(options).get(_METRICS_PORT, ""), len(brokers)
+    if not given.isdecimal():
+        return brokers
+    ports = range(int(given), int(given) + count) if int(given) else _free_ports(count)
+    return [each._replace(metrics_port=port) for each, port in zip(brokers, ports, strict=True)]
+
+
 def default_port(count: int) -> int:
     """Kafka's own port; the next of `_DEFAULT_PORTS` where something listens in the row from it."""
     for port in _DEFAULT_PORTS:
-        wanted = [number for each in plan(count, port) for number in each[1:]]
+        wanted = [number for each in plan(count, port) for number in each[1:3]]
         taken = next((number for number in wanted if _is_taken(number)), None)
         if taken is None:
             return port
@@ -140,7 +156,7 @@ def shared_settings(brokers: list[Planned], options: Namespace) -> dict[str, str
 
 
 def _overrides(options: Namespace) -> dict[str, str]:
-    settings = {}
+    settings = {} if options.metrics_port is None else {_METRICS_PORT: str(options.metrics_port)}
     for word in options.overrides:
         key, equals, value = word.partition("=")
         if not equals:
@@ -165,7 +181,10 @@ def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> 
             data = _data_of(directory, broker.node_id)
             is_voter = broker.node_id <= voter_count(len(brokers))
             own = _own_settings(broker, data, is_voter=is_voter)
-            text = "".join(f"{key}={value}\n" for key, value in (own | shared).items())
+            settings = own | shared
+            if broker.metrics_port is not None:
+                settings[_METRICS_PORT] = str(broker.metrics_port)
+            text = "".join(f"{key}={value}\n" for key, value in settings.items())
             _properties_of(directory, broker.node_id).write_text(text)
             if broker.node_id not in found:
                 meta = MetaProperties(broker.node_id, cluster_id, random_uuid(random))

@@ -1,0 +1,53 @@
+"""The command line of a suite that runs loads on minikafka with a feature, and without it."""
+
+import argparse
+import sys
+import tempfile
+from pathlib import Path
+
+from harness.broker import Software
+
+from bench import report
+from bench.__main__ import RESULTS
+from bench.cluster.comparison import ClusterComparison
+from bench.everyday.load import Load, runnable
+from bench.everyday.rounds import LoadFailed
+from minikafka.experiments.runner import interrupt_on_termination
+
+
+def run_feature_cost(
+    name: str,
+    description: str | None,
+    loads: list[Load],
+    comparison: type[ClusterComparison],
+    contestants: dict[str, Software],
+    rounds: int,
+) -> int:
+    """The suite `bench.<name>`, by default with so many rounds; returns the exit status."""
+    parser = argparse.ArgumentParser(prog=f"python -m bench.{name}", description=description)
+    parser.add_argument("--rounds", type=int, default=rounds, help="alternations per load")
+    parser.add_argument("--only", action="append", choices=[each.name for each in loads])
+    parser.add_argument("--directory", type=Path, help="where the brokers keep their data")
+    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
+    loads, left_out = runnable(
+        [each for each in loads if not options.only or each.name in options.only]
+    )
+    if left_out:
+        sys.exit("\n".join(left_out))
+    with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
+        contest = comparison(contestants, options.rounds, Path(scratch))
+        try:
+            with interrupt_on_termination():
+                contest.run(loads)
+        except LoadFailed as error:
+            sys.exit(f"The benchmark has failed: {error}")
+        except KeyboardInterrupt:
+            return 130
+    names = list(contestants)
+    print(report.table(loads, contest.results, names))
+    path = report.write_json(loads, contest.results, names, RESULTS, prefix=f"{name}-")
+    print(f"\nMedians of {options.rounds} rounds; every round is in {path}")
+    return 1 if options.strict and report.missed(loads, contest.results, names) else 0

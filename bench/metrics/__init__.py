@@ -1,0 +1,1 @@
+"""What metrics cost: while nobody reads them, and during a scrape."""

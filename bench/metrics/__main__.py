@@ -1,0 +1,29 @@
+"""Everyday loads on minikafka with metrics that nobody reads, beside the same without them."""
+
+import sys
+from pathlib import Path
+
+from harness.broker import Software
+from harness.cluster import RunningCluster
+
+from bench.cluster.comparison import ClusterComparison
+from bench.everyday import secured_loads
+from bench.everyday.feature_cost import run_feature_cost
+
+WITH_METRICS = "with metrics"
+CONTESTANTS = {WITH_METRICS: Software.MINIKAFKA, "without": Software.MINIKAFKA}
+
+
+class MetricsComparison(ClusterComparison):
+    """Two nodes of the same code; one has the port."""
+
+    def _cluster(
+        self, name: str, directory: Path, node_count: int, settings: dict[str, str]
+    ) -> RunningCluster:
+        own = {"minikafka.metrics.port": "0"} if name == WITH_METRICS else {}
+        return super()._cluster(name, directory, node_count, settings | own)
+
+
+if __name__ == "__main__":
+    loads = secured_loads("metrics", 1.02)
+    sys.exit(run_feature_cost("metrics", __doc__, loads, MetricsComparison, CONTESTANTS, rounds=5))

@@ -1,0 +1,79 @@
+"""How long a scrape of 10,000 partitions and 100,000 groups holds other clients up."""
+
+import sys
+import tempfile
+import time
+from functools import partial
+from pathlib import Path
+
+from harness.broker import RunningBroker, Software, free_port
+from harness.metrics import get, until
+
+from bench import accounting
+from bench.coordinators.traffic import GROUP, find_coordinator
+from bench.storage.bystander import bystander
+from bench.storage.traffic import TIMEOUT_S, connect
+from minikafka.protocol.messages import offset_commit
+
+TOPICS = 100
+PARTITIONS = 100
+GROUPS = 100_000
+GOAL_MS = 20
+_SCRAPES = 3
+_PIPELINED = 500
+
+
+def main() -> int:
+    """Prints a line for each scrape; 1 if the goal is missed."""
+    port = free_port()
+    settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
+    with (
+        tempfile.TemporaryDirectory(prefix="minikafka-bench-") as scratch,
+        RunningBroker(Path(scratch), settings, Software.MINIKAFKA) as broker,
+    ):
+        _fill(broker)
+        longest_ms = [_scrape(broker, f"{broker.host}:{port}") for _ in range(_SCRAPES)]
+    print(f"longest wait {max(longest_ms):.1f} ms; the goal is {GOAL_MS} ms")
+    return int(max(longest_ms) > GOAL_MS)
+
+
+def _fill(broker: RunningBroker) -> None:
+    with connect(broker) as peer:
+        for number in range(TOPICS):
+            peer.create_topic(f"topic-{number}", PARTITIONS)
+        find_coordinator(peer, GROUP)
+
+        def are_committed(first: int) -> bool:
+            for number in range(first, first + _PIPELINED):
+                peer.send(_commit(number), 8)
+            answers = [peer.receive() for _ in range(_PIPELINED)]
+            return not any(each.topics[0].partitions[0].error_code for each in answers)
+
+        for first in range(0, GROUPS, _PIPELINED):
+            until(partial(are_committed, first))
+
+
+def _commit(number: int) -> offset_commit.OffsetCommitRequest:
+    topic, index = divmod(number % (TOPICS * PARTITIONS), PARTITIONS)
+    partition = offset_commit.OffsetCommitRequestPartition(
+        partition_index=index, committed_offset=0
+    )
+    topics = [offset_commit.OffsetCommitRequestTopic(name=f"topic-{topic}", partitions=[partition])]
+    return offset_commit.OffsetCommitRequest(group_id=f"group-{number}", topics=topics)
+
+
+def _scrape(broker: RunningBroker, address: str) -> float:
+    with connect(broker) as other, bystander(other.api_versions) as waits_ms:
+        cpu_s, started = accounting.cpu(broker.pid).total_s, time.perf_counter()
+        _, text = get(address, "/metrics", TIMEOUT_S)
+        took_s, cpu_s = time.perf_counter() - started, accounting.cpu(broker.pid).total_s - cpu_s
+    assert text.count("\nkafka_consumergroup_lag{") == GROUPS
+    print(
+        f"{len(text) / 1e6:.0f} MB in {took_s:.2f} s, {cpu_s:.2f} s of CPU; "
+        f"the longest of {len(waits_ms)} waits {max(waits_ms):.1f} ms"
+    )
+    return max(waits_ms)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

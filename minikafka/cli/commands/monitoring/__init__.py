@@ -1,0 +1,1 @@
+"""`minikafka monitoring`: the files for Prometheus and Grafana."""

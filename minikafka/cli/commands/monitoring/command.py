@@ -1,0 +1,33 @@
+"""`minikafka monitoring`: copies what `minikafka.metrics` ships, with the nodes' addresses."""
+
+from __future__ import annotations
+
+import json
+import re
+from argparse import Namespace
+from importlib.resources import files
+from pathlib import Path
+from typing import Final
+
+from minikafka.cli.exits import OK, ToolError, UsageError
+
+_NAMES: Final = ("prometheus.yml", "alerts.yml", "dashboard.json")
+_SHIPPED_TARGETS: Final = '["127.0.0.1:9404"]'
+
+
+def run(options: Namespace) -> int:
+    """Write the files, and print their paths."""
+    directory = Path(options.directory)
+    for target in options.targets:
+        if not re.fullmatch(r"[^\s/,]+:\d+", target):
+            raise UsageError(f"a node is named as HOST:PORT, not {target!r}")
+    if there := [name for name in _NAMES if (directory / name).exists()]:
+        raise ToolError(f"{directory} has {', '.join(there)} already; nothing was written")
+    directory.mkdir(parents=True, exist_ok=True)
+    for name in _NAMES:
+        text = (files("minikafka.metrics") / "files" / name).read_text(encoding="utf-8")
+        if options.targets:
+            text = text.replace(_SHIPPED_TARGETS, json.dumps(options.targets))
+        (directory / name).write_text(text, encoding="utf-8")
+        print(directory / name)
+    return OK

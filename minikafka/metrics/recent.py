@@ -1,0 +1,31 @@
+"""Rates and averages over about the last minute, from counters that are read only by scrapes."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+_WINDOW_S: Final = 60.0
+_MARK_EVERY_S: Final = 5.0
+
+
+class RecentGrowth:
+    """Remembers what a counter was at earlier scrapes; `now_s` is monotonic."""
+
+    def __init__(self, value: float, now_s: float) -> None:
+        self._marks = deque([(now_s, value)])
+
+    def observe(self, value: float, now_s: float) -> tuple[float, float]:
+        """(growth, seconds) since the last scrape that is a minute old, or since the first."""
+        marks = self._marks
+        while len(marks) > 1 and now_s - marks[1][0] >= _WINDOW_S:
+            marks.popleft()
+        if now_s - marks[-1][0] >= _MARK_EVERY_S:
+            marks.append((now_s, value))
+        then_s, before = marks[0]
+        return value - before, now_s - then_s
+
+    def rate(self, value: float, now_s: float) -> float:
+        """That growth per second."""
+        growth, seconds = self.observe(value, now_s)
+        return max(0.0, growth / seconds) if seconds > 0 else 0.0

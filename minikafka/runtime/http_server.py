@@ -1,0 +1,174 @@
+"""A small HTTP server for probes and scrapes, in a thread with an event loop of its own.
+
+So it answers while the node's loop recovers logs, and large answers are sent beside that loop. It
+serves GET and HEAD, one request for each connection. Whatever clients do, descriptors, memory and
+time stay within the bounds below, and idle connections never keep a probe out.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Any, Final, NamedTuple, TypeVar
+
+from minikafka.runtime.tasks import Scope
+
+T = TypeVar("T")
+
+_LOG = logging.getLogger("minikafka.http")
+
+CONNECTIONS_MAX: Final = 12
+_HEAD_MAX_BYTES: Final = 16 << 10
+_HEAD_TIMEOUT_S: Final = 5.0
+_RESPONSE_TIMEOUT_S: Final = 30.0
+_ACCEPT_PAUSE_S: Final = 0.001
+"""The threads share one interpreter: a flood of connections must leave it to the node."""
+_ACCEPT_RETRY_S: Final = 0.1
+
+
+class Response(NamedTuple):
+    """`body` is sent piece by piece."""
+
+    status: HTTPStatus
+    body: Sequence[bytes | bytearray]
+    content_type: str = "text/plain; charset=utf-8"
+
+
+Send = Callable[[Response], Awaitable[None]]
+Serve = Callable[[str, Send], Awaitable[None]]
+"""Gets a path without its query, and sends one response. It runs in the server's thread."""
+
+
+def text_response(status: HTTPStatus, line: str) -> Response:
+    """One line for a person."""
+    return Response(status, [f"{line}\n".encode()])
+
+
+class HttpServer:
+    """Owns its port and its thread until `close`."""
+
+    def __init__(self, host: str, port: int, serve: Serve) -> None:
+        """Listen, on every interface for the host "". Made in the node's loop. Raises OSError."""
+        self._serve = serve
+        self._node_loop = asyncio.get_running_loop()
+        self._listener = _listen(host, port)
+        self.port: int = self._listener.getsockname()[1]
+        self._loop = asyncio.SelectorEventLoop()
+        self._closing = asyncio.Event()
+        self._unheard: dict[socket.socket, asyncio.Task[None]] = {}
+        """The connections whose requests are still to come, oldest first."""
+        self._connections = Scope("http", _log_failure)
+        self._thread = threading.Thread(target=self._run, name="http server", daemon=True)
+        self._thread.start()
+
+    async def in_node_loop(self, work: Coroutine[Any, Any, T]) -> T:
+        """For `serve`: have the node's loop run `work`, which is cancelled with the caller."""
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._node_loop))
+
+    def close(self) -> None:
+        """Give up the port and all connections. Safe a second time."""
+        if self._thread.is_alive():
+            self._loop.call_soon_threadsafe(self._closing.set)
+            self._thread.join()
+
+    def _run(self) -> None:
+        with self._listener, asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._until_closed())
+
+    async def _until_closed(self) -> None:
+        acceptor = Scope("http", _log_failure)
+        acceptor.spawn(self._accept(), "accept")
+        await self._closing.wait()
+        await acceptor.close()
+        await self._connections.close()
+
+    async def _accept(self) -> None:
+        while True:
+            try:
+                connection, _ = await self._loop.sock_accept(self._listener)
+            except OSError as error:  # no descriptor is free, or the client has left
+                _LOG.debug("no connection was accepted: %s", error)
+                await asyncio.sleep(_ACCEPT_RETRY_S)
+                continue
+            self._admit(connection)
+            await asyncio.sleep(_ACCEPT_PAUSE_S)
+
+    def _admit(self, connection: socket.socket) -> None:
+        """When all places are taken, who has been silent for longest makes room."""
+        if len(self._connections) >= CONNECTIONS_MAX:
+            if not self._unheard:
+                connection.close()
+                return
+            self._unheard.pop(next(iter(self._unheard))).cancel()
+        task = self._connections.spawn(self._exchange(connection), "request")
+        task.add_done_callback(lambda _: connection.close())
+        self._unheard[connection] = task
+
+    async def _exchange(self, connection: socket.socket) -> None:
+        with suppress(ConnectionError, TimeoutError):  # the client is gone, or too slow
+            try:
+                async with asyncio.timeout(_HEAD_TIMEOUT_S):
+                    head = await self._read_head(connection)
+            finally:
+                self._unheard.pop(connection, None)
+            async with asyncio.timeout(_RESPONSE_TIMEOUT_S):
+                await self._respond(connection, head)
+
+    async def _read_head(self, connection: socket.socket) -> bytes | None:
+        """The request up to its first empty line; None if that is too long."""
+        head = b""
+        while b"\n\r\n" not in head and b"\n\n" not in head:
+            if len(head) >= _HEAD_MAX_BYTES:
+                return None
+            piece = await self._loop.sock_recv(connection, _HEAD_MAX_BYTES - len(head))
+            if not piece:
+                raise ConnectionAbortedError
+            head += piece
+        return head
+
+    async def _respond(self, connection: socket.socket, head: bytes | None) -> None:
+        words = (head or b"").partition(b"\n")[0].decode("latin-1").split()
+
+        async def send(response: Response) -> None:
+            await self._loop.sock_sendall(connection, _head_of(response))
+            for piece in () if words[:1] == ["HEAD"] else response.body:
+                await self._loop.sock_sendall(connection, piece)
+
+        if head is None:
+            await send(text_response(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, "too long"))
+        elif len(words) != 3 or not words[2].startswith("HTTP/1."):
+            await send(text_response(HTTPStatus.BAD_REQUEST, "this port speaks HTTP/1.1"))
+        elif words[0] not in ("GET", "HEAD"):
+            await send(text_response(HTTPStatus.METHOD_NOT_ALLOWED, "only GET and HEAD"))
+        else:
+            await self._serve(words[1].partition("?")[0], send)
+
+
+def _listen(host: str, port: int) -> socket.socket:
+    if host in ("", "::") and socket.has_dualstack_ipv6():
+        listener = socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True)
+    else:
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        listener = socket.create_server((host, port), family=family)
+    listener.setblocking(False)
+    return listener
+
+
+def _head_of(response: Response) -> bytes:
+    return (
+        f"HTTP/1.1 {response.status.value} {response.status.phrase}\r\n"
+        f"Content-Type: {response.content_type}\r\n"
+        f"Content-Length: {sum(map(len, response.body))}\r\n"
+        "Allow: GET, HEAD\r\n"
+        "X-Content-Type-Options: nosniff\r\n"
+        "Connection: close\r\n\r\n"
+    ).encode()
+
+
+def _log_failure(name: str, error: BaseException) -> None:
+    _LOG.error("%s failed", name, exc_info=error)

@@ -1,0 +1,173 @@
+"""The values at /metrics, on three nodes whose contents are known to the byte."""
+
+import time
+
+import pytest
+from harness.metrics import Samples, get, until
+from harness.peer import Peer, Topic
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import offset_commit
+from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
+from minikafka.records.builder import build_batch
+from minikafka.testing import Cluster
+
+TRAFFIC = "kafka_server_brokertopicmetrics_"
+CONTROLLER = "kafka_controller_kafkacontroller_"
+REPLICAS = "kafka_server_replicamanager_"
+
+
+@pytest.fixture(scope="module")
+def running():
+    config = {"minikafka.metrics.port": 0, "broker.session.timeout.ms": 60_000}
+    with Cluster(3, config=config | {"replica.lag.time.max.ms": 60_000}) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(running):
+    yield running
+    running.reset()
+
+
+def scrape(cluster, *without):
+    return Samples(at for node, at in cluster.metrics_addresses.items() if node not in without)
+
+
+def peer(cluster, node):
+    host, _, port = cluster.addresses[node].partition(":")
+    return Peer(host, int(port), 60)
+
+
+def batch_of(count):
+    return build_batch([(int(time.time() * 1000), None, b"x" * 100, ())] * count)
+
+
+def produce(cluster, topic, batch, partition=0):
+    with peer(cluster, cluster.leader(topic, partition)) as leader:
+        return Topic(leader, topic).produce(batch, partition=partition, timeout_ms=60_000)
+
+
+def commit(cluster, group, topic, offsets):
+    partitions = [
+        offset_commit.OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
+        for index, offset in enumerate(offsets)
+    ]
+    request = offset_commit.OffsetCommitRequest(
+        group_id=group,
+        topics=[offset_commit.OffsetCommitRequestTopic(name=topic, partitions=partitions)],
+    )
+
+    def is_committed():
+        with peer(cluster, cluster.coordinator(group)) as coordinator:
+            return not coordinator.call(request, 8).topics[0].partitions[0].error_code
+
+    until(is_committed)
+
+
+def test_traffic_is_counted_once_and_copies_are_not_bytes_out(cluster):
+    cluster.create_topic("traffic")
+    batch = batch_of(7)
+    assert not produce(cluster, "traffic", batch).error_code
+    from_the_future = build_batch([(1 << 62, None, b"x", ())])
+    assert produce(cluster, "traffic", from_the_future).error_code == ErrorCode.INVALID_TIMESTAMP
+    with peer(cluster, cluster.leader("traffic")) as leader:
+        for offset in (0, 0, 99):
+            Topic(leader, "traffic").fetch(offset)
+    found = scrape(cluster)
+    expected = {
+        "bytesin": len(batch),
+        "messagesin": 7,
+        "bytesout": 2 * len(batch),
+        "replicationbytesout": 2 * len(batch),
+        "totalproducerequests": 2,
+        "failedproducerequests": 1,
+        "failedfetchrequests": 0,
+    }
+    counted = {n: sum(found.values(f"{TRAFFIC}{n}_total", topic="traffic")) for n in expected}
+    assert counted == expected
+    assert found.values("kafka_log_log_size", topic="traffic") == [len(batch)] * 3
+    assert found.values("kafka_topic_partition_current_offset", topic="traffic") == [7]
+    assert max(found.values("kafka_network_requestmetrics_remotetimems", request="FetchFollower"))
+
+
+def test_one_node_tells_of_each_partition_topic_and_group(cluster):
+    cluster.create_topic("once", 6)
+    commit(cluster, "readers", "once", [0] * 6)
+    found = scrape(cluster)
+    for name in {name for name, labels, _ in found.all if "partition" in labels}:
+        copies = 3 if name.startswith("kafka_log_log_") else 1
+        assert len(found.values(name, topic="once")) == 6 * copies, name
+    assert found.values("kafka_topic_partitions", topic="once") == [6]
+    assert found.values("kafka_brokers") == [3]
+    assert found.values("kafka_consumergroup_members", consumergroup="readers") == [0]
+    assert sorted(found.values(f"{CONTROLLER}activecontrollercount")) == [0, 0, 1]
+    assert found.values("kafka_server_raftmetrics_current_leader") == [cluster.controller()] * 3
+    assert (
+        len(found.values("kafka_server_raftmetrics_current_state", current_state="follower")) == 2
+    )
+
+
+def test_lag_is_against_the_ends_on_all_brokers_and_never_negative(cluster):
+    group = 'a "b"\\n\n} 1 é'
+    cluster.create_topic("lag", 3)
+    for partition in range(3):
+        produce(cluster, "lag", batch_of(10), partition)
+    commit(cluster, group, "lag", [1, 10, 12])
+    found = scrape(cluster)
+    assert found.values("kafka_consumergroup_lag", consumergroup=group) == [9, 0, 0]
+    assert found.values("kafka_consumergroup_lag_sum", consumergroup=group, topic="lag") == [9]
+    assert found.values("kafka_consumergroup_current_offset_sum", consumergroup=group) == [23]
+    until(lambda: scrape(cluster).values("kafka_consumer_lag_millis", consumergroup=group)[0])
+    commit(cluster, group, "lag", [10])
+    assert scrape(cluster).values("kafka_consumer_lag_millis", consumergroup=group) == [0]
+
+
+def test_what_is_deleted_goes_away_and_sums_do_not_fall(cluster):
+    cluster.create_topic("gone")
+    produce(cluster, "gone", batch_of(1))
+    commit(cluster, "gone", "gone", [0])
+    before = sum(scrape(cluster).values(f"{TRAFFIC}bytesin_total", topic=""))
+    with peer(cluster, cluster.coordinator("gone")) as coordinator:
+        coordinator.call(DeleteGroupsRequest(groups_names=["gone"]), 2)
+        coordinator.delete_topic("gone")
+    until(lambda: not any("gone" in labels.values() for _, labels, _ in scrape(cluster).all))
+    assert sum(scrape(cluster).values(f"{TRAFFIC}bytesin_total", topic="")) >= before
+
+
+def test_a_broker_that_hangs_leaves_only_its_part_of_the_lag_unknown(cluster):
+    cluster.create_topic("hung", 3)
+    commit(cluster, "waiting", "hung", [0, 0, 0])
+    hung = min({1, 2, 3} - {cluster.coordinator("waiting"), cluster.controller()})
+    led = [each for each in range(3) if cluster.leader("hung", each) == hung]
+    with cluster.faults.pause(hung):
+        found = scrape(cluster, hung)
+    assert len(found.values("kafka_consumergroup_current_offset", topic="hung")) == 3
+    assert len(found.values("kafka_consumergroup_lag", topic="hung")) == 3 - len(led) < 3
+    assert found.values("kafka_consumergroup_lag_sum", topic="hung") == []
+
+
+def test_a_dead_broker_shows_as_offline_and_under_replicated_partitions(cluster):
+    cluster.create_topic("single", 3, replication_factor=1)
+    cluster.create_topic("triple", 3)
+    dead = 1  # the one that tells of topics
+    with cluster.faults.kill(dead):
+        wanted = {
+            (f"{CONTROLLER}offlinepartitionscount", ""): 1,
+            (f"{CONTROLLER}fencedbrokercount", ""): 1,
+            ("kafka_brokers", ""): 2,
+            ("kafka_topic_partitions", "single"): 3,
+            ("kafka_topic_partition_under_replicated_partition", "single"): 1,
+            ("kafka_cluster_partition_underreplicated", "triple"): 3,
+        }
+
+        def sums():
+            found = scrape(cluster, dead)
+            return {key: sum(found.values(key[0], topic=key[1])) for key in wanted}
+
+        until(lambda: sums() == wanted)
+        found = scrape(cluster, dead)
+        assert found.values("kafka_topic_partition_leader", topic="single").count(-1) == 1
+        assert sum(found.values(f"{REPLICAS}isrshrinks_total")) >= 2
+    until(lambda: sum(scrape(cluster).values(f"{REPLICAS}isrexpands_total")) >= 3)
+    assert get(cluster.metrics_addresses[dead], "/readyz") == (200, "ok\n")

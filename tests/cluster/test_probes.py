@@ -1,0 +1,129 @@
+"""/livez, /readyz and systemd's notifications, from the start of a process to its end."""
+
+import os
+import socket
+import subprocess
+import sys
+
+import pytest
+from harness.broker import PROJECT, RunningBroker, free_port
+from harness.cluster import RunningCluster
+from harness.metrics import Samples, get, until
+
+STATE = "kafka_server_kafkaserver_brokerstate"
+ROLE = "kafka_server_raftmetrics_current_state"
+
+
+@pytest.fixture(params=["path", "abstract"])
+def systemd(request, tmp_path_factory, monkeypatch):
+    """The socket that processes started from now on notify."""
+    name = f"{tmp_path_factory.mktemp('n')}/s"
+    if request.param == "abstract" and sys.platform != "linux":
+        pytest.skip("only Linux has abstract sockets")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
+        listening.bind(name if request.param == "path" else f"\0{name}")
+        listening.settimeout(60)
+        monkeypatch.setenv("NOTIFY_SOCKET", name if request.param == "path" else f"@{name}")
+        yield listening
+
+
+def heard_until(systemd, line):
+    lines = []
+    while line not in lines:
+        lines += systemd.recv(4096).decode().split("\n")
+    return lines
+
+
+def test_systemd_hears_of_recovery_readiness_life_and_stop(systemd, tmp_path, monkeypatch):
+    monkeypatch.setenv("WATCHDOG_USEC", "400000")
+    broker = RunningBroker(tmp_path)
+    broker.spawn()
+    try:
+        start = heard_until(systemd, "READY=1")
+        with broker.connect() as wire:
+            assert wire.broker_ids() == [0]
+        recovery = start.index("STATUS=starting: loads and recovers the logs of its partitions")
+        assert start[recovery + 1].startswith("EXTEND_TIMEOUT_USEC=")
+        for _ in range(2):
+            heard_until(systemd, "WATCHDOG=1")
+        broker.process.terminate()
+        heard_until(systemd, "STOPPING=1")
+        assert broker.process.wait(60) == 0
+    finally:
+        broker.kill()
+
+
+def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, monkeypatch):
+    address = f"127.0.0.1:{(port := free_port())}"
+    broker = RunningBroker(tmp_path, {"minikafka.metrics.port": str(port)})
+    broker.log_dir.mkdir()
+    os.mkfifo(broker.log_dir / "meta.properties")  # reading it holds the event loop for ever
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(name := str(tmp_path.parent / f"s{port}"))
+        systemd.settimeout(60)
+        monkeypatch.setenv("NOTIFY_SOCKET", name)
+        broker.spawn()
+        try:
+            for _ in range(2):
+                assert "READY=1" not in heard_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
+            why = "starting: opens its directories and the metadata log\n"
+            assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
+            assert Samples([address]).values(STATE) == [1]
+        finally:
+            broker.kill()
+
+
+def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
+    cluster = RunningCluster(tmp_path, 3)
+    combined, controller, broker = cluster.nodes
+    at = {node: f"127.0.0.1:{free_port()}" for node in cluster.nodes}
+    of_role = {
+        combined: {},
+        controller: {
+            "process.roles": "controller",
+            "listeners": f"CONTROLLER://{controller.controller_address}",
+            "advertised.listeners": f"CONTROLLER://{controller.controller_address}",
+        },
+        broker: {"process.roles": "broker", "listeners": f"PLAINTEXT://{broker.bootstrap}"},
+    }
+    shared = {"controller.quorum.voters": f"{combined.as_voter},{controller.as_voter}"}
+    for node, own in of_role.items():
+        node.configure(shared | own | {"minikafka.metrics.port": at[node].partition(":")[2]})
+    cluster.format()
+    try:
+        controller.spawn()
+        broker.spawn()
+        for node, why in ((controller, "a leader of the quorum"), (broker, "a controller")):
+            until(lambda node=node, why=why: f"waits for {why}" in get(at[node], "/readyz")[1])
+            assert (get(at[node], "/livez")[0], get(at[node], "/readyz")[0]) == (200, 503)
+        assert Samples([at[broker]]).values("kafka_server_raftmetrics_current_leader") == [-1]
+        combined.spawn()
+        until(lambda: all(get(address, "/readyz")[0] == 200 for address in at.values()))
+        found = Samples(at.values())
+        assert found.values(STATE) == [3, 3]
+        assert found.values(ROLE, current_state="observer", instance=at[broker]) == [1]
+        assert len(found.values("kafka_controller_kafkacontroller_activecontrollercount")) == 2
+        combined.pause()
+        controller.pause()
+        assert get(at[broker], "/readyz")[0] == 200
+        broker.process.terminate()  # nobody answers its wish to hand over
+        until(lambda: get(at[broker], "/readyz") == (503, "stopping: hands its partitions over\n"))
+    finally:
+        cluster.kill()
+
+
+def test_a_port_that_is_taken_ends_the_start_with_the_name_of_the_setting():
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        words = ["--dev", "--port=0", f"--metrics-port={port}"]
+        ended = subprocess.run(
+            [sys.executable, "-m", "minikafka.broker.main", *words],
+            env=os.environ | {"KAFKA_MINIKAFKA_METRICS_HOST": "localhost"},
+            cwd=PROJECT,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
+    assert ended.returncode == 1
+    assert f"cannot listen on localhost:{port} (minikafka.metrics.port)" in ended.stderr

@@ -1,0 +1,67 @@
+"""Asks a node's HTTP port, and reads its metrics as strictly as Prometheus does."""
+
+import re
+import time
+from collections.abc import Callable, Iterable
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+
+_LABEL = r'(\w+)="((?:[^"\\]|\\["\\n])*)"'
+_SAMPLE = re.compile(rf"(?P<name>\w+)(?:\{{(?P<labels>(?:{_LABEL},?)+)\}})? (?P<value>[-+.\de]+)")
+
+
+def get(address: str, path: str, timeout_s: float = 60) -> tuple[int, str]:
+    """Status and body. Raises OSError."""
+    with closing(HTTPConnection(address, timeout=timeout_s)) as connection:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+def until(is_so: Callable[[], object], timeout_s: float = 90) -> None:
+    """Ask until the answer is true; nobody may listen meanwhile."""
+    deadline = time.monotonic() + timeout_s
+    while True:
+        with suppress(ConnectionError):
+            if is_so():
+                return
+        assert time.monotonic() < deadline, f"not so after {timeout_s} s"
+        time.sleep(0.05)
+
+
+class Samples:
+    """One scrape of each of some nodes; each sample has the label `instance` besides its own."""
+
+    def __init__(self, addresses: Iterable[str]) -> None:
+        self.all: list[tuple[str, dict[str, str], float]] = []
+        for address in addresses:
+            status, text = get(address, "/metrics")
+            assert status == 200, text
+            self._read(text, address)
+
+    def _read(self, text: str, instance: str) -> None:
+        family, seen = None, set()
+        for line in text.removesuffix("\n").split("\n"):
+            if line.startswith("#"):
+                family = line.split()[2]
+                continue
+            found = _SAMPLE.fullmatch(line)
+            assert found, line
+            assert found["name"] == family, f"outside of its family: {line}"
+            assert (family, found["labels"]) not in seen, f"twice: {line}"
+            seen.add((family, found["labels"]))
+            pairs = re.findall(_LABEL, found["labels"] or "")
+            labels = {name: _unescaped(value) for name, value in pairs} | {"instance": instance}
+            self.all.append((found["name"], labels, float(found["value"])))
+
+    def values(self, name: str, **labels: object) -> list[float]:
+        """Of the samples with these labels; "" stands for one that is absent."""
+        return [
+            value
+            for family, own, value in self.all
+            if family == name and all(own.get(key, "") == str(v) for key, v in labels.items())
+        ]
+
+
+def _unescaped(value: str) -> str:
+    return re.sub(r"\\(.)", lambda found: "\n" if found[1] == "n" else found[1], value)

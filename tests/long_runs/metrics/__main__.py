@@ -1,0 +1,60 @@
+"""python -m long_runs.metrics: needs `prometheus` and `promtool`; about three minutes."""
+
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from harness.broker import Software, free_port
+from harness.cluster import RunningCluster
+
+from long_runs.metrics import story
+from long_runs.metrics.prometheus import scraping
+
+# The brokers ask each other for end offsets as a user who has to log in.
+_LOGIN = (
+    "org.apache.kafka.common.security.plain.PlainLoginModule required "
+    'username="broker" password="secret" user_broker="secret";'
+)
+_SECURED = {
+    "inter.broker.listener.name": "INTERNAL",
+    "listener.security.protocol.map": (
+        "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,INTERNAL:SASL_PLAINTEXT"
+    ),
+    "sasl.enabled.mechanisms": "PLAIN",
+    "sasl.mechanism.inter.broker.protocol": "PLAIN",
+    "listener.name.internal.plain.sasl.jaas.config": _LOGIN,
+}
+
+
+def main() -> None:
+    if not (shutil.which("prometheus") and shutil.which("promtool")):
+        sys.exit("Prometheus is not installed (Debian: apt-get install prometheus)")
+    cases = Path(__file__).with_name("alert_cases.yml")
+    subprocess.run(["promtool", "test", "rules", str(cases)], check=True)
+    with tempfile.TemporaryDirectory(prefix="minikafka-metrics-") as scratch:
+        cluster = RunningCluster(Path(scratch), 3, software=Software.MINIKAFKA)
+        targets = []
+        for node in cluster.nodes:
+            port = free_port()
+            advertised = f"PLAINTEXT://{node.bootstrap},INTERNAL://{node.host}:{free_port()}"
+            own = {
+                "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
+                "advertised.listeners": advertised,
+                "minikafka.metrics.port": str(port),
+            }
+            node.configure(cluster.node_settings | _SECURED | own)
+            targets.append(f"{node.host}:{port}")
+        with (
+            cluster,
+            scraping(Path(scratch, "prometheus"), targets) as prometheus,
+            story.under_load(cluster),
+        ):
+            story.counts_are_exact(cluster, prometheus)
+            story.the_dashboard_has_data(prometheus)
+            story.the_controller_dies_and_returns(cluster, prometheus)
+
+
+if __name__ == "__main__":
+    main()

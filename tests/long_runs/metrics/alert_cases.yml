@@ -1,0 +1,130 @@
+# For `promtool test rules`: each alert fires for cluster a, and stays silent for cluster b.
+rule_files:
+  - ../../../minikafka/metrics/files/alerts.yml
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{kafka_cluster="a",instance="n1"}', values: 0x15 }
+      - { series: 'up{kafka_cluster="b",instance="n2"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaNodeDown
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: critical }
+            exp_annotations: { summary: "n1 does not answer scrapes." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_server_kafkaserver_brokerstate{kafka_cluster="a",instance="n1"}', values: 2x15 }
+      - { series: 'kafka_server_kafkaserver_brokerstate{kafka_cluster="b",instance="n2"}', values: 2x5 3x9 }
+    alert_rule_test:
+      - alertname: KafkaBrokerNotRunning
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "n1 is still starting or stopping; its /readyz says why." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_controller_kafkacontroller_activecontrollercount{kafka_cluster="a",instance="n1"}', values: 0x15 }
+      - { series: 'kafka_controller_kafkacontroller_activecontrollercount{kafka_cluster="b",instance="n2"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaNotOneActiveController
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, severity: critical }
+            exp_annotations: { summary: "0 controllers are active. Is a majority of the voters up?" }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_topic_partition_leader{kafka_cluster="a",instance="n1",topic="t"}', values: -1x15 }
+      - { series: 'kafka_topic_partition_leader{kafka_cluster="b",instance="n2",topic="t"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaPartitionsOffline
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, topic: t, severity: critical }
+            exp_annotations: { summary: "1 partitions of t have no leader." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_server_replicamanager_underminisrpartitioncount{kafka_cluster="a",instance="n1"}', values: 2x15 }
+      - { series: 'kafka_server_replicamanager_underminisrpartitioncount{kafka_cluster="b",instance="n2"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaUnderMinIsr
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, severity: critical }
+            exp_annotations: { summary: "2 partitions are below min.insync.replicas and refuse acks=all." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="a",instance="n1"}', values: 2x15 }
+      - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="b",instance="n2"}', values: 0x11 2 0x2 }
+    alert_rule_test:
+      - alertname: KafkaUnderReplicated
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, severity: warning }
+            exp_annotations: { summary: "2 partitions lack a replica in sync." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="a",instance="n1"}', values: 0x8 1x6 }
+      - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="b",instance="n2"}', values: 1x15 }
+    alert_rule_test:
+      - alertname: KafkaUncleanElection
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, severity: critical }
+            exp_annotations: { summary: "A replica that was not in sync became a leader: records may be lost." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_log_logmanager_offlinelogdirectorycount{kafka_cluster="a",instance="n1"}', values: 1x15 }
+      - { series: 'kafka_log_logmanager_offlinelogdirectorycount{kafka_cluster="b",instance="n2"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: KafkaLogDirectoryOffline
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: critical }
+            exp_annotations: { summary: "A log directory of n1 has failed." }
+  - interval: 1m
+    input_series:
+      - { series: 'minikafka_log_directory_free_bytes{kafka_cluster="a",instance="n1",directory="/d"}', values: 9x15 }
+      - { series: 'minikafka_log_directory_free_bytes{kafka_cluster="b",instance="n2",directory="/d"}', values: 11x15 }
+      - { series: 'minikafka_log_directory_size_bytes{kafka_cluster="a",instance="n1",directory="/d"}', values: 100x15 }
+      - { series: 'minikafka_log_directory_size_bytes{kafka_cluster="b",instance="n2",directory="/d"}', values: 100x15 }
+    alert_rule_test:
+      - alertname: KafkaDiskAlmostFull
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: warning }
+            exp_annotations: { summary: "/d on n1 has less than a tenth free." }
+  - interval: 1m
+    input_series:
+      - { series: 'process_open_fds{kafka_cluster="a",instance="n1"}', values: 81x15 }
+      - { series: 'process_open_fds{kafka_cluster="b",instance="n2"}', values: 79x15 }
+      - { series: 'process_max_fds{kafka_cluster="a",instance="n1"}', values: 100x15 }
+      - { series: 'process_max_fds{kafka_cluster="b",instance="n2"}', values: 100x15 }
+    alert_rule_test:
+      - alertname: KafkaDescriptorsRunningOut
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "n1 uses most of its limit of open files." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent{kafka_cluster="a",instance="n1"}', values: 0.05x15 }
+      - { series: 'kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent{kafka_cluster="b",instance="n2"}', values: 0.5x15 }
+    alert_rule_test:
+      - alertname: KafkaNodeSaturated
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
+            exp_annotations: { summary: "n1 uses nearly all of its one core." }
+  - interval: 1m
+    input_series:
+      - { series: 'kafka_consumergroup_lag_sum{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 5000x15 }
+      - { series: 'kafka_consumergroup_lag_sum{kafka_cluster="b",instance="n2",consumergroup="g",topic="t"}', values: 5000x15 }
+      - { series: 'kafka_consumer_lag_millis{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 90000x15 }
+      - { series: 'kafka_consumer_lag_millis{kafka_cluster="b",instance="n2",consumergroup="g",topic="t"}', values: 1000x15 }
+    alert_rule_test:
+      - alertname: KafkaGroupBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
+            exp_annotations: { summary: "g is 5000 offsets and over a minute behind in t." }

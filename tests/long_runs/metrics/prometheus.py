@@ -1,0 +1,60 @@
+"""A Prometheus process on loopback with the files of `minikafka monitoring`, and its queries."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+from harness.broker import free_port
+from harness.metrics import get, until
+
+
+class Prometheus:
+    """Asks the one at `address`; `directory` has its files."""
+
+    def __init__(self, address: str, directory: Path) -> None:
+        self.address = address
+        self.directory = directory
+
+    def query(self, expression: str) -> list[dict[str, Any]]:
+        """The series of an instant query."""
+        status, text = get(self.address, f"/api/v1/query?{urlencode({'query': expression})}")
+        assert status == 200, f"{expression}: {text}"
+        return list(json.loads(text)["data"]["result"])
+
+    def values(self, expression: str) -> list[float]:
+        return [float(each["value"][1]) for each in self.query(expression)]
+
+    def expect(self, expression: str, *values: float, timeout_s: float = 60) -> None:
+        """Wait until the query gives exactly these values."""
+        try:
+            until(lambda: sorted(self.values(expression)) == sorted(values), timeout_s)
+        except AssertionError:
+            raise AssertionError(f"{expression}: {self.query(expression)}, not {values}") from None
+        sys.stderr.write(f"ok  {expression} = {list(values)}\n")
+
+
+@contextmanager
+def scraping(directory: Path, targets: Iterable[str]) -> Iterator[Prometheus]:
+    """All is as shipped, but that it scrapes and evaluates every two seconds."""
+    command = [sys.executable, "-m", "minikafka", "monitoring", str(directory), *targets]
+    subprocess.run(command, check=True)
+    config, address = directory / "prometheus.yml", f"127.0.0.1:{free_port()}"
+    subprocess.run(["promtool", "check", "config", str(config)], check=True)
+    config.write_text(config.read_text().replace("_interval: 15s", "_interval: 2s"))
+    flags = [
+        f"--config.file={config}",
+        f"--storage.tsdb.path={directory}/data",
+        f"--web.listen-address={address}",
+        "--log.level=warn",
+    ]
+    with subprocess.Popen(["prometheus", *flags]) as process:
+        try:
+            until(lambda: get(address, "/-/ready")[0] == 200)
+            yield Prometheus(address, directory)
+        finally:
+            process.kill()
