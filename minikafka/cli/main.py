@@ -31,6 +31,7 @@ usage: minikafka <command> [arguments]
   transactions  list, describe; find and abort those that hang
   configs   list, describe, alter: of topics, brokers, groups, client metrics
   cluster   describe; features, quorum, log-dirs, api-versions
+  doctor    find out what is wrong with a cluster or a node, and what to change
   acls      list, add, remove
   users     list, set, delete: the passwords for SCRAM
   quotas    describe, alter: of users, client ids and addresses
@@ -52,6 +53,7 @@ _TOOLS: Final = (
     "transactions",
     "configs",
     "cluster",
+    "doctor",
     "acls",
     "users",
     "quotas",

@@ -45,3 +45,8 @@ def _text(cell: object) -> str:
 
 def _is_number(cell: str) -> bool:
     return cell == "-" or cell.removeprefix("-").isdecimal()
+
+
+def printable(text: str) -> str:
+    """With escapes for what a terminal would obey or hide."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

@@ -1,0 +1,96 @@
+"""`minikafka doctor`: runs an examination and prints its report."""
+
+from __future__ import annotations
+
+import logging
+import shutil
+import sys
+import textwrap
+from argparse import Namespace
+from typing import Any
+
+from minikafka.cli.connecting.arguments import DefaultBootstrap
+from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
+from minikafka.cli.connecting.running import run_async
+from minikafka.cli.exits import FAILED, OK, UsageError
+from minikafka.cli.terminal.output import print_json, printable
+from minikafka.doctor import Finding, Report, examine_addresses
+from minikafka.doctor.node_examination import NodeStart, examine_node
+from minikafka.doctor.observing.host import User
+
+
+def run(options: Namespace) -> int:
+    """Examine what the options name."""
+    if options.timeout <= 0:
+        raise UsageError("--timeout wants more than 0 seconds")
+    if options.file is None and (options.overrides or options.cluster_id or options.user):
+        raise UsageError("--override, --cluster-id and --user go with a server.properties")
+    arguments = configured_arguments(options, ADMIN)
+    bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
+    limits = {"timeout_s": options.timeout, "watch_s": options.watch}
+    # What clients would log while they try is what the report says.
+    logging.disable(logging.ERROR)
+
+    async def work() -> int:
+        if options.file is None:
+            report = await examine_addresses(bootstrap, arguments, **limits)
+        else:
+            start = NodeStart(options.file, options.overrides, options.cluster_id, _user(options))
+            named = None if isinstance(bootstrap, DefaultBootstrap) else bootstrap
+            report = await examine_node(start, named, arguments, **limits)
+        if options.json:
+            print_json(_as_json(report))
+        else:
+            _print(report)
+        sys.stdout.flush()  # the process outlasts a name server that does not answer
+        return FAILED if report.findings else OK
+
+    try:
+        return run_async(work())
+    finally:
+        logging.disable(logging.NOTSET)
+
+
+def _user(options: Namespace) -> User | None:
+    try:
+        return None if options.user is None else User.of(options.user)
+    except KeyError:
+        raise UsageError(f"--user {options.user}: there is no such user") from None
+
+
+def _as_json(report: Report) -> dict[str, Any]:
+    def listed(findings: tuple[Finding, ...]) -> list[dict[str, Any]]:
+        names = ("code", "problem", "remedy", "subjects")
+        return [{name: getattr(each, name) for name in names} for each in findings]
+
+    return {
+        "summary": report.summary,
+        "findings": listed(report.findings),
+        "notes": listed(report.notes),
+        "unseen": report.unseen,
+    }
+
+
+def _print(report: Report) -> None:
+    if not report.findings:
+        _paragraph("", report.summary)
+    for label, findings in (("problem: ", report.findings), ("note: ", report.notes)):
+        for finding in findings:
+            _paragraph(label, finding.problem)
+            _paragraph("    ", finding.remedy)
+    for line in report.unseen:
+        _paragraph("not looked at: ", line)
+
+
+def _paragraph(lead: str, text: str) -> None:
+    """One line; on a terminal it is folded between words."""
+    line = lead + printable(text)
+    if sys.stdout.isatty():
+        line = textwrap.fill(
+            line,
+            min(shutil.get_terminal_size().columns, 120),
+            subsequent_indent="    ",
+            break_long_words=False,
+            break_on_hyphens=False,
+        )
+    sys.stdout.write(f"{line}\n")

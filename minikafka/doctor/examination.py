@@ -1,0 +1,106 @@
+"""A cluster from the outside: a client's way to it, then its state and its groups."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.groups import judge_activity
+from minikafka.doctor.judging.replication import judge_replication
+from minikafka.doctor.judging.retention import judge_retention
+from minikafka.doctor.judging.way import judge_way, reached_brokers, unseen_on_way, web_address
+from minikafka.doctor.judging.wording import some
+from minikafka.doctor.observations import Activity, Address
+from minikafka.doctor.observing.activity import observe_activity
+from minikafka.doctor.observing.cluster import observe_cluster
+from minikafka.doctor.observing.visits import CLIENT_ID, as_client, follow_way
+from minikafka.operations import Gap, Survey, list_groups
+from minikafka_client import Admin, AuthorizationError, ClientError
+from minikafka_client.config import ClientConfig
+
+TIMEOUT_S: Final = 3.0
+WATCH_S: Final = 8.0
+_NO_ACTIVITY: Final = Activity(0, {}, {}, ())
+UNSEEN_CLUSTER: Final = "the cluster's health, topics and groups"
+
+
+async def examine_addresses(
+    bootstrap: str,
+    client_options: Mapping[str, Any],
+    *,
+    timeout_s: float = TIMEOUT_S,
+    watch_s: float = WATCH_S,
+) -> Report:
+    """Follow the way of a client with these arguments of `Admin`, then `examine_cluster`.
+
+    Raises ConfigError for arguments that no client takes.
+    """
+    options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
+    config = ClientConfig.of(bootstrap, options)
+    addresses = [Address(*each) for each in config.bootstrap]
+    way = await follow_way(addresses, as_client(config.security, timeout_s))
+    urls = [each for each in bootstrap.split(",") if each.startswith(("http://", "https://"))]
+    report = Report.of([*map(web_address, urls), *judge_way(way)], unseen_on_way(way))
+    reached = reached_brokers(way)
+    misled = [id_ for id_, at in way.advertised.items() if id_ not in reached and not at.obstacle]
+    if not reached or misled:
+        return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client does not get that far.",))
+    options["connect_timeout_ms"] = timeout_s * 1000
+    try:
+        async with Admin([str(each.address) for each in reached.values()], **options) as admin:
+            survey = Survey(admin, timeout_s)
+            survey.silent_brokers.update(way.advertised.keys() - reached.keys())
+            return report + await _examine(survey, watch_s)
+    except ClientError as error:
+        return report + _no_answer(error)
+
+
+async def examine_cluster(
+    admin: Admin, *, timeout_s: float = TIMEOUT_S, watch_s: float = WATCH_S
+) -> Report:
+    """What is wrong with the cluster of a started client; changes nothing, and raises nothing.
+
+    Each question may take `timeout_s`. Groups that are behind and open transactions are watched
+    for up to `watch_s`. Of a huge cluster a bounded part is looked at, and the report says so.
+    """
+    try:
+        return await _examine(Survey(admin, timeout_s), watch_s)
+    except ClientError as error:
+        return _no_answer(error)
+
+
+async def _examine(survey: Survey, watch_s: float) -> Report:
+    known_silent = set(survey.silent_brokers)
+    groups = await list_groups(survey)
+    state, activity = await asyncio.gather(
+        observe_cluster(survey, groups),
+        survey.ask("groups", lambda _: observe_activity(survey, groups, watch_s)),
+    )
+    silent = [each for each in state.silent_brokers if each not in known_silent]
+    found = [
+        *judge_replication(state._replace(silent_brokers=silent)),
+        *judge_retention(state),
+        *judge_activity(activity or _NO_ACTIVITY),
+    ]
+    return Report.of(found, _unseen(survey.gaps))
+
+
+def _no_answer(error: ClientError) -> Report:
+    remedy = "`minikafka doctor -b HOST:PORT` follows a client's way to it."
+    return Report.of([Finding("no-answer", f"The cluster does not answer ({error}).", remedy)])
+
+
+def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
+    """One sentence for each reason."""
+    subjects: dict[str, list[str]] = {}
+    for gap in gaps:
+        reason = gap.reason
+        if isinstance(gap.error, AuthorizationError):
+            reason = f"the client lacks the right ({gap.error.code.name})"
+        subjects.setdefault(reason, []).append(gap.subject)
+    for reason, names in subjects.items():
+        yield f"{some(names)}: {reason.removesuffix('.')}."
+    if any(isinstance(gap.error, AuthorizationError) for gap in gaps):
+        yield "topics and groups that the client may not describe: brokers do not list them."

@@ -1,0 +1,228 @@
+"""Why a group does not get on: rebalances, members that are stuck, transactions that stay open.
+
+One look cannot tell a group that is stuck from one that is about to commit, so groups that are
+behind are watched for a while. What a short watch cannot decide is a note.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, counted, duration, named, partition_names
+from minikafka.doctor.observations import Activity, OpenTransaction
+
+if TYPE_CHECKING:
+    from minikafka.operations import GroupLag, PartitionProgress
+    from minikafka_client import TopicPartition
+
+OVERDUE_MS: Final = 45_000
+"""Clients commit more often than this by default; Kafka Streams, the slowest, every 30 s."""
+CONCLUSIVE_MS: Final = 6_000
+"""Longer than a rebalance takes with the defaults, and than the 5 s between automatic commits."""
+_LONG_TRANSACTION_MS: Final = 60_000
+"""The default of transaction.timeout.ms."""
+_LOOKS_AT_EMPTY: Final = 5
+_MARKER: Final = 1
+"""A transaction's marker counts as lag, and nobody commits it."""
+_REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
+_NOT_READY: Final = "NotReady"
+_TOO_SLOW: Final = (
+    "A member that takes longer than max.poll.interval.ms between two polls is thrown out, cannot "
+    "commit, and gets the same records again: raise max.poll.interval.ms, or lower "
+    "max.poll.records."
+)
+
+
+def is_worth_watching(looks: Sequence[GroupLag]) -> bool:
+    """Whether the group has not yet shown that it is well."""
+    last = looks[-1]
+    if last.group.state in (*_REBALANCING, _NOT_READY) or standing(looks):
+        return True
+    if last.partitions and not _is_behind(last):
+        return False
+    # A member that has been thrown out for being slow leaves its group empty for a moment.
+    is_unproven = not last.group.members and len(looks) < _LOOKS_AT_EMPTY
+    return is_unproven or any(before - after for before, after in pairwise(_members(looks)))
+
+
+def standing(looks: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgress]:
+    """The partitions that had a member and a backlog, and made no progress; as last seen."""
+    histories: dict[TopicPartition, list[PartitionProgress]] = {}
+    owned = set()
+    for look in looks:
+        is_queue = look.group_type == "share" and bool(look.group.members)
+        for each in look.partitions:
+            histories.setdefault(each.place, []).append(each)
+            if is_queue or each.member_id is not None:
+                owned.add(each.place)
+    return {
+        place: history[-1]
+        for place, history in histories.items()
+        if place in owned
+        and _backlog(history[-1]) > _MARKER
+        and not any(_has_progressed(*pair) for pair in pairwise(history))
+    }
+
+
+def _backlog(progress: PartitionProgress) -> int:
+    """Without a committed offset, all that there is may be waiting."""
+    return (progress.end_offset if progress.lag is None else progress.lag) or 0
+
+
+def _is_behind(look: GroupLag) -> bool:
+    return any(_backlog(each) > _MARKER for each in look.partitions)
+
+
+def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool:
+    """A queue's start offset may stand while records behind it are done."""
+    done_before, done_after = ((each.end_offset or 0) - _backlog(each) for each in (before, after))
+    return before.offset != after.offset or (bool(before.lag) and done_after > done_before)
+
+
+def judge_activity(activity: Activity) -> Iterator[Finding]:
+    """Transactions first: they are the cause where a group stands at one."""
+    held: set[str] = set()
+    by_id: dict[object, list[OpenTransaction]] = {}
+    for each in activity.transactions:
+        by_id.setdefault(each.transactional_id or each.is_hanging, []).append(each)
+    for transactions in by_id.values():
+        groups = [
+            group_id
+            for group_id, looks in activity.looks.items()
+            if any(_stands_at(each, looks) for each in transactions)
+        ]
+        held.update(groups)
+        yield _open_transaction(activity, transactions, groups)
+    for group_id, looks in activity.looks.items():
+        if group_id not in held:
+            yield from _judge_group(activity, group_id, looks)
+    yield from _without_members(activity)
+
+
+def _stands_at(transaction: OpenTransaction, looks: Sequence[GroupLag]) -> bool:
+    return any(
+        each.offset is None or 0 <= transaction.first_offset - each.offset <= _MARKER
+        for each in looks[-1].partitions
+        if each.place == transaction.place and each.member_id is not None
+    )
+
+
+def _open_transaction(
+    activity: Activity, transactions: Sequence[OpenTransaction], groups: Sequence[str]
+) -> Finding:
+    first = transactions[0]
+    names = partition_names(each.place for each in transactions)
+    readers = "consumers with read_committed" + (f" ({named('group', groups)})" if groups else "")
+    holds = f"holds back {readers} in {named('partition', names)}"
+    if first.is_hanging:
+        abort = command("transactions", "abort", *first.place, "--start-offset", first.first_offset)
+        problem = f"An open transaction that no coordinator knows of {holds}, for ever."
+        return Finding("hanging-transaction", problem, f"End it: {abort}.", names)
+    open_ms = max(first.open_ms, activity.watched_ms)
+    which, ends = "An open transaction", f"{command('transactions', 'list')} names it"
+    if first.transactional_id is not None:
+        which = f"The open transaction of {first.transactional_id}"
+        ends = f"the broker aborts it when it is {duration(first.timeout_ms)} old"
+    return Finding(
+        "open-transaction",
+        f"{which} {holds}, and has done so for {duration(open_ms)}.",
+        f"Let its producer commit or abort, or start it again with its transactional.id; {ends}. "
+        "A lower transaction.timeout.ms in the producer shortens such waits.",
+        names,
+        is_note=open_ms < (CONCLUSIVE_MS if groups else _LONG_TRANSACTION_MS),
+    )
+
+
+def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -> Iterator[Finding]:
+    states = {look.group.state for look in looks}
+    stuck = standing(looks)
+    watched, is_brief = duration(activity.watched_ms), activity.watched_ms < CONCLUSIVE_MS
+    describe = command("groups", "describe", group_id)
+    if states == {_NOT_READY}:
+        yield Finding(
+            "streams-group-not-ready",
+            f"The streams group {group_id} is NotReady and gets no tasks.",
+            "A source topic is missing, topics that are joined differ in their numbers of "
+            "partitions, or an internal topic cannot be created (replication.factor, rights). The "
+            f"application logs which; {describe} shows the group.",
+            (group_id,),
+            is_note=is_brief,
+        )
+    elif states.issubset(_REBALANCING) or _keeps_losing_members(looks, is_stuck=bool(stuck)):
+        yield Finding(
+            "rebalancing",
+            f"Group {group_id} keeps rebalancing: it has not come to rest in the {watched} watched.",
+            f"{_TOO_SLOW} One that has died holds a rebalance up for session.timeout.ms. "
+            f"{describe} shows the members.",
+            (group_id,),
+            is_note=is_brief,
+        )
+    elif stuck and looks[-1].group.members:
+        yield _standstill(activity, looks[-1], stuck)
+
+
+def _members(looks: Sequence[GroupLag]) -> list[set[str]]:
+    return [{each.member_id for each in look.group.members} for look in looks]
+
+
+def _keeps_losing_members(looks: Sequence[GroupLag], *, is_stuck: bool) -> bool:
+    """One that leaves and joins again may be a restart, if the group gets on meanwhile."""
+    returns, has_lost = 0, False
+    for before, after in pairwise(_members(looks)):
+        has_lost |= bool(before - after)
+        if has_lost and after - before:
+            returns, has_lost = returns + 1, False
+    return returns > 0 if is_stuck else returns > 1 and _is_behind(looks[-1])
+
+
+def _standstill(
+    activity: Activity, look: GroupLag, stuck: dict[TopicPartition, PartitionProgress]
+) -> Finding:
+    group_id = look.group.group_id
+    # Who has never committed may keep its offsets elsewhere.
+    is_overdue = any(
+        each.offset is not None and each.offset + _MARKER < activity.overdue_below.get(place, 0)
+        for place, each in stuck.items()
+    )
+    backlog = counted(sum(map(_backlog, stuck.values())), "record")
+    where = f"{named('partition', partition_names(stuck))} in the {duration(activity.watched_ms)}"
+    describe = command("groups", "describe", group_id)
+    is_note = not is_overdue or activity.watched_ms < CONCLUSIVE_MS
+    if look.group_type == "share":
+        return Finding(
+            "queue-stands",
+            f"The share group {group_id} has workers and a backlog of {backlog}, but no progress "
+            f"in {where} watched.",
+            "Its workers hang, do not acknowledge, or take longer than "
+            f"share.record.lock.duration.ms. {describe} shows who they are.",
+            (group_id,),
+            is_note,
+        )
+    return Finding(
+        "group-stands",
+        f"Group {group_id} has members and a lag of up to {backlog}, but has committed nothing for "
+        f"{where} watched.",
+        f"A member hangs, is slow, or commits seldom; {describe} shows which has these partitions. "
+        f"{_TOO_SLOW}",
+        (group_id,),
+        is_note,
+    )
+
+
+def _without_members(activity: Activity) -> Iterator[Finding]:
+    idle = [
+        group_id
+        for group_id, (*_, look) in activity.looks.items()
+        if not look.group.members and _is_behind(look)
+    ]
+    if idle:
+        yield Finding(
+            "no-members",
+            f"Records wait for {named('group', idle)}, without any member to read them.",
+            f"Start the consumers. If they are running, they have left the group. {_TOO_SLOW}",
+            tuple(idle),
+            is_note=True,
+        )

@@ -1,0 +1,268 @@
+"""Brokers, voters and replicas that are missing, and settings that ask for more than there is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import (
+    command,
+    counted,
+    named,
+    partition_names,
+    set_config,
+    some,
+)
+from minikafka.doctor.observations import ClusterState
+
+if TYPE_CHECKING:
+    from minikafka_client import PartitionInfo, TopicPartition
+
+MIN_ISR: Final = "min.insync.replicas"
+_SHARE_STATE: Final = "__share_group_state"
+INTERNAL_TOPICS: Final = {
+    "offsets.topic.replication.factor": ("__consumer_offsets", "consumer groups"),
+    "transaction.state.log.replication.factor": ("__transaction_state", "transactions"),
+    "share.coordinator.state.topic.replication.factor": (_SHARE_STATE, "share groups"),
+}
+"""By the setting that says how many replicas it is created with: the topic, and who needs it."""
+DEFAULT_FACTOR: Final = "default.replication.factor"
+_FEATURES: Final = {
+    "group.version": ("consumer", "consumer groups with group.protocol=consumer"),
+    "share.version": ("share", "share groups"),
+    "streams.version": ("streams", "streams groups"),
+}
+_FETCH_TIMEOUT_MS: Final = 2000
+_ON_ITS_MACHINE: Final = "`minikafka doctor server.properties` on its machine says why it is not"
+
+
+def judge_replication(state: ClusterState) -> Iterator[Finding]:
+    """Causes first."""
+    yield from _nodes(state)
+    yield from _internal_topics(state)
+    yield from _offline(state)
+    yield from _in_sync(state)
+    yield from _single_replicas(state)
+    yield from _features(state)
+
+
+def _live_brokers(state: ClusterState) -> set[int]:
+    return {each.node_id for each in state.health.overview.brokers if not each.is_fenced}
+
+
+def _hidden_brokers(state: ClusterState) -> set[int]:
+    """The nodes that have just fetched the metadata log, and that this client is not told of."""
+    quorum = state.health.overview.quorum
+    nodes = [] if quorum is None else [*quorum.voters, *quorum.observers]
+    now_ms = max((each.last_fetch_ms for each in nodes), default=0)
+    up = {each.replica_id for each in nodes if now_ms - each.last_fetch_ms < _FETCH_TIMEOUT_MS}
+    return up.difference(each.node_id for each in state.health.overview.brokers)
+
+
+def _partition(state: ClusterState, place: TopicPartition) -> PartitionInfo:
+    return state.health.topics[place.topic].partitions[place.partition]
+
+
+def _texts(values: Iterable[object]) -> tuple[str, ...]:
+    return tuple(map(str, values))
+
+
+def _nodes(state: ClusterState) -> Iterator[Finding]:
+    health = state.health
+    known = {each.node_id for each in health.overview.brokers}
+    for topic in health.topics.values():
+        known.update(*(each.replicas for each in topic.partitions.values()))
+    if hidden := sorted(known & _hidden_brokers(state)):
+        yield Finding(
+            "listener-missing",
+            f"Clients of this listener are told no address of {named('broker', hidden)}, which is "
+            "up: its partitions have no leader for them.",
+            "Give every broker a listener of the same name in listeners and advertised.listeners.",
+            _texts(hidden),
+        )
+    down = sorted(known - _live_brokers(state) - set(hidden))
+    if down:
+        yield Finding(
+            "broker-down",
+            f"The cluster is without {named('broker', down)}.",
+            f"Start it; {_ON_ITS_MACHINE} up. If it is gone for good: "
+            f"{command('cluster', 'retire', down[0])}.",
+            _texts(down),
+        )
+    if state.silent_brokers:
+        yield Finding(
+            "broker-silent",
+            f"No answer comes from {named('broker', state.silent_brokers)}.",
+            "It has just stopped, hangs, or advertises an address that cannot be reached from "
+            "here (advertised.listeners).",
+            _texts(state.silent_brokers),
+        )
+    if state.is_quorum_silent:
+        yield Finding(
+            "no-controller",
+            "No controller answers: without a majority of the voters no topic can be changed and "
+            "no leader elected.",
+            "Start the voters that are down; `minikafka doctor server.properties` on any node "
+            "names them.",
+        )
+    if lagging := [each for each in health.lagging_voters if each not in down]:
+        yield Finding(
+            "voter-behind",
+            f"The metadata log is not followed by {named('voter', lagging)}: the quorum has that "
+            "much less to spare.",
+            f"Start it; {_ON_ITS_MACHINE} following. If it is gone for good: "
+            f"{command('cluster', 'remove-voter', lagging[0])}.",
+            _texts(lagging),
+        )
+    for broker_id, path in health.failed_log_dirs:
+        yield Finding(
+            "directory-offline",
+            f"The log directory {path} of broker {broker_id} is offline.",
+            "Check that its disk is mounted, writable and not full, and restart the broker.",
+            (path,),
+        )
+
+
+def _internal_topics(state: ClusterState) -> Iterator[Finding]:
+    count = len(_live_brokers(state))
+    there = f"{counted(count, 'broker')} {'is' if count == 1 else 'are'} up"
+    for key, (topic, users) in INTERNAL_TOPICS.items():
+        factor = _largest(state, key)
+        if topic in state.health.topics or factor <= count:
+            continue
+        # Many a file for one node is older than share groups, and nobody there misses them.
+        is_missed = topic != _SHARE_STATE or key in state.explicit or "share" in state.group_types
+        min_isr = key.replace("replication.factor", "min.isr")
+        also = "" if topic == "__consumer_offsets" else f" and {min_isr}={max(count - 1, 1)}"
+        yield Finding(
+            "internal-topic-replicas",
+            f"{key} is {factor} and {there}, so {topic} cannot be created: {users} wait for ever.",
+            f"Set {key}={count}{also} in server.properties and restart, or start more brokers.",
+            (key,),
+            is_note=not is_missed,
+        )
+    if (factor := _largest(state, DEFAULT_FACTOR)) > len(state.health.overview.brokers):
+        yield Finding(
+            "default-replicas",
+            f"{DEFAULT_FACTOR} is {factor} and {there}: topics cannot be created with the default.",
+            f"Set {DEFAULT_FACTOR}={count} in server.properties and restart, or add brokers.",
+            (DEFAULT_FACTOR,),
+        )
+
+
+def _largest(state: ClusterState, key: str) -> int:
+    return max((int(configs.get(key, 0)) for configs in state.broker_configs.values()), default=0)
+
+
+def _more_replicas(state: ClusterState, topic: str) -> str:
+    factor = min(3, max(2, len(state.health.overview.brokers)))
+    return command("partitions", "reassign", topic, "-r", factor, "--execute")
+
+
+def _offline(state: ClusterState) -> Iterator[Finding]:
+    hidden = _hidden_brokers(state)
+    offline = [p for p in state.health.offline if hidden.isdisjoint(_partition(state, p).isr)]
+    alone = [place for place in offline if len(_partition(state, place).replicas) == 1]
+    if alone:
+        holders = sorted({_partition(state, place).replicas[0] for place in alone})
+        yield Finding(
+            "only-replica-away",
+            f"There is no leader for {named('partition', partition_names(alone))}: the topic was "
+            f"made with one replica (replication factor 1), on {named('broker', holders)}.",
+            f"Bring that broker and its disk back, then add replicas: "
+            f"{_more_replicas(state, alone[0].topic)}. For new topics set {DEFAULT_FACTOR}.",
+            partition_names(alone),
+        )
+    if others := sorted(set(offline) - set(alone)):
+        yield Finding(
+            "no-leader",
+            f"There is no leader for {named('partition', partition_names(others))}: no replica "
+            "that was in sync is up.",
+            "Start the broker that led last. If it is lost, give up the records that only it had: "
+            f"{command('partitions', 'elect', others[0].topic, '--unclean')}.",
+            partition_names(others),
+        )
+
+
+def _in_sync(state: ClusterState) -> Iterator[Finding]:
+    health = state.health
+    brittle = {
+        name: factor
+        for name, topic in sorted(health.topics.items())
+        if topic.partitions
+        and 1
+        < (factor := min(len(each.replicas) for each in topic.partitions.values()))
+        <= int(state.topic_configs.get(name, {}).get(MIN_ISR, 1))
+    }
+    refusing = set(health.under_min_isr) - set(health.offline)
+    if brittle:
+        name = next((each.topic for each in sorted(refusing) if each.topic in brittle), None)
+        when = "now that a broker is away" if name else "as soon as one broker is away"
+        name = name or next(iter(brittle))
+        yield Finding(
+            "min-isr-is-all-replicas",
+            f"In {named('topic', brittle)} {MIN_ISR} asks for all replicas: writes with acks=all "
+            f"fail with NOT_ENOUGH_REPLICAS {when}.",
+            f"Keep it one below the number of replicas: "
+            f"{set_config(name, MIN_ISR, brittle[name] - 1)}.",
+            tuple(brittle),
+        )
+    if names := partition_names(place for place in refusing if place.topic not in brittle):
+        yield Finding(
+            "under-min-isr",
+            f"Fewer replicas than {MIN_ISR} are in sync in {named('partition', names)}: writes "
+            "with acks=all fail with NOT_ENOUGH_REPLICAS.",
+            f"Bring the missing brokers back; {command('cluster', 'health')} lists the partitions.",
+            names,
+        )
+    short = set(health.under_replicated) - refusing - {*health.offline, *health.reassigning}
+    if short:
+        partitions = [_partition(state, place) for place in short]
+        missing = sorted({id_ for each in partitions for id_ in {*each.replicas} - {*each.isr}})
+        yield Finding(
+            "under-replicated",
+            f"The replicas on {named('broker', missing)} are out of sync in "
+            f"{named('partition', partition_names(short))}.",
+            "A broker that has just started catches up by itself. If it stays so, check that the "
+            f"brokers reach each other at their advertised.listeners, and that {MIN_ISR} leaves "
+            "room for it.",
+            partition_names(short),
+        )
+
+
+def _single_replicas(state: ClusterState) -> Iterator[Finding]:
+    offline = {place.topic for place in state.health.offline}
+    single = sorted(
+        name
+        for name, topic in state.health.topics.items()
+        if name not in offline and any(len(p.replicas) == 1 for p in topic.partitions.values())
+    )
+    if single and len(state.health.overview.brokers) > 1:
+        yield Finding(
+            "one-replica",
+            f"There is only one replica (replication factor 1) of {named('topic', single)}: no "
+            "leader while its broker is away.",
+            f"Add replicas: {_more_replicas(state, single[0])}. For new topics set "
+            f"{DEFAULT_FACTOR}.",
+            tuple(single),
+            is_note=True,
+        )
+
+
+def _features(state: ClusterState) -> Iterator[Finding]:
+    off = [
+        name
+        for name in _FEATURES
+        if (levels := state.features.get(name)) and levels.max_level and not levels.finalized
+    ]
+    if off:
+        upgrade = command("cluster", "features", "--upgrade", *(f"{name}=1" for name in off))
+        yield Finding(
+            "feature-off",
+            f"The cluster refuses {some(_FEATURES[name][1] for name in off)}: it has "
+            f"{named('feature', off)} switched off.",
+            f"When all nodes run a version that has it: {upgrade}.",
+            tuple(off),
+            is_note=not any(_FEATURES[name][0] in state.group_types for name in off),
+        )

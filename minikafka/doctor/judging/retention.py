@@ -1,0 +1,268 @@
+"""Why records stay longer than their owner expects, or go sooner: disks, sizes, times, clocks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.wording import command, duration, named, set_config, size, some
+from minikafka.doctor.observations import ClusterState, RecordTimes
+
+CHECK_INTERVAL: Final = "log.retention.check.interval.ms"
+TOPIC_KEYS: Final = (
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "segment.ms",
+    "segment.bytes",
+)
+_MINUTE_MS: Final = 60_000
+_FUTURE_MS: Final = 60 * _MINUTE_MS
+"""As far ahead as Kafka 4 takes timestamps by default (message.timestamp.after.max.ms)."""
+_SEGMENT_BYTES_MIN: Final = 1 << 20
+_BY_BROKERS_CLOCK: Final = ("message.timestamp.type", "LogAppendTime")
+
+
+class _Topic(NamedTuple):
+    """One whose old records are deleted. Limits are -1 where there are none."""
+
+    name: str
+    retention_ms: int
+    retention_bytes: int
+    segment_ms: int
+    segment_bytes: int
+    partition_count: int
+    partition_bytes: list[int]
+    times: list[RecordTimes]
+
+
+def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
+    """Less than a tenth is left; of a large disk, less than 2 GiB."""
+    return total_bytes > 0 and usable_bytes < min(total_bytes // 10, 2 << 30)
+
+
+def judge_retention(state: ClusterState) -> Iterator[Finding]:
+    """Times are judged by the cluster's clock, which retention goes by."""
+    now_ms = state.wall_ms + state.clock_ahead_ms
+    topics = _deleting_topics(state)
+    disks = list(_full_disks(state))
+    yield from _clock(state)
+    yield from disks
+    yield from _limits_per_partition(state, topics, is_disk_full=bool(disks))
+    yield from _open_segments(topics, now_ms)
+    yield from _future_times(topics, now_ms)
+    yield from _past_times(state, topics, now_ms)
+    yield from _emptied(state, topics)
+
+
+def _deleting_topics(state: ClusterState) -> list[_Topic]:
+    sizes: dict[str, dict[int, int]] = {}
+    for directories in state.log_dirs.values():
+        for directory in directories:
+            for (topic, partition), replica in directory.replicas.items():
+                known = sizes.setdefault(topic, {})
+                known[partition] = max(known.get(partition, 0), replica.size_bytes)
+    times: dict[str, list[RecordTimes]] = {}
+    for place, found in state.record_times.items():
+        times.setdefault(place.topic, []).append(found)
+    return [
+        _Topic(
+            name,
+            retention_ms=int(configs.get("retention.ms", -1)),
+            retention_bytes=int(configs.get("retention.bytes", -1)),
+            segment_ms=int(configs.get("segment.ms", -1)),
+            segment_bytes=int(configs.get("segment.bytes", -1)),
+            partition_count=len(state.health.topics[name].partitions),
+            partition_bytes=list(sizes.get(name, {}).values()),
+            times=times.get(name, []),
+        )
+        for name, configs in sorted(state.topic_configs.items())
+        if "delete" in configs.get("cleanup.policy", "") and not name.startswith("__")
+    ]
+
+
+def _where(topics: list[_Topic], holds: Callable[[_Topic], bool]) -> Mapping[str, _Topic]:
+    return {topic.name: topic for topic in topics if holds(topic)}
+
+
+def _first(topics: Mapping[str, _Topic]) -> _Topic:
+    return next(iter(topics.values()))
+
+
+def _clock(state: ClusterState) -> Iterator[Finding]:
+    ahead_ms, node_id = state.clock_ahead_ms, state.health.overview.controller_id
+    if abs(ahead_ms) > _MINUTE_MS:
+        effect = (
+            "it deletes records and committed offsets that much too early"
+            if ahead_ms > 0
+            else "beyond message.timestamp.after.max.ms it refuses records with INVALID_TIMESTAMP"
+        )
+        yield Finding(
+            "clock",
+            f"The clock of node {node_id} is {duration(abs(ahead_ms))} "
+            f"{'ahead of' if ahead_ms > 0 else 'behind'} this machine's: {effect}.",
+            "Compare `date -u` on both, and keep the one that is wrong right by NTP.",
+            (str(node_id),),
+        )
+
+
+def _full_disks(state: ClusterState) -> Iterator[Finding]:
+    for broker_id, directories in sorted(state.log_dirs.items()):
+        for each in directories:
+            if not is_nearly_full(each.total_bytes, each.usable_bytes):
+                continue
+            sizes = Counter[str]()
+            for place, replica in each.replicas.items():
+                sizes[place.topic] += replica.size_bytes
+            largest = some(f"{topic}: {size(count)}" for topic, count in sizes.most_common(3))
+            yield Finding(
+                "disk-full",
+                f"The disk of {each.path} on broker {broker_id} has {size(each.usable_bytes)} left "
+                f"of {size(each.total_bytes)}; partitions take {size(sizes.total())}.",
+                f"Lower retention.ms or retention.bytes of the largest topics ({largest}). "
+                "Directories that end in -stray are never deleted and not counted here: "
+                "`minikafka doctor server.properties` on that machine lists them.",
+                (each.path,),
+            )
+
+
+def _limits_per_partition(
+    state: ClusterState, topics: list[_Topic], *, is_disk_full: bool
+) -> Iterator[Finding]:
+    limits = {topic.name: topic.retention_bytes for topic in topics}
+    too_large: set[str] = set()
+    for directories in state.log_dirs.values():
+        for each in directories:
+            counts = Counter(place.topic for place in each.replicas)
+            too_large.update(
+                name
+                for name, count in counts.items()
+                if 0 < limits.get(name, -1) <= each.total_bytes < limits[name] * count
+            )
+    found = _where(topics, lambda topic: topic.name in too_large) or _where(
+        topics,
+        lambda topic: (
+            topic.partition_count > 1 and 0 < topic.retention_bytes < sum(topic.partition_bytes)
+        ),
+    )
+    if found:
+        topic = _first(found)
+        share = topic.retention_bytes // topic.partition_count
+        yield Finding(
+            "retention-bytes-per-partition",
+            f"retention.bytes is per partition: topic {topic.name} may keep "
+            f"{topic.partition_count} × {size(topic.retention_bytes)}"
+            f"{', more than its disk takes' if too_large else ''}, and holds "
+            f"{size(sum(topic.partition_bytes))}.",
+            "If the limit was meant for the whole topic, divide it: "
+            f"{set_config(topic.name, 'retention.bytes', share)}.",
+            tuple(found),
+            is_note=not (too_large or is_disk_full),
+        )
+
+
+def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
+    def outgrown(topic: _Topic) -> bool:
+        largest = max(topic.partition_bytes, default=0)
+        # No segment can be made smaller than the minimum.
+        is_mendable = topic.segment_bytes > max(topic.retention_bytes, _SEGMENT_BYTES_MIN)
+        return is_mendable and 0 < 2 * topic.retention_bytes < largest
+
+    def outlived(topic: _Topic) -> bool:
+        return 0 < topic.retention_ms < topic.segment_ms and any(
+            now_ms - each.first_ms > 2 * topic.retention_ms > 2 * (now_ms - each.largest_ms) >= 0
+            for each in topic.times
+        )
+
+    if found := _where(topics, outgrown):
+        topic = _first(found)
+        smaller = max(topic.retention_bytes // 4, _SEGMENT_BYTES_MIN)
+        yield Finding(
+            "open-segment-stays",
+            f"In {named('topic', found)} a partition holds far more than retention.bytes "
+            f"({size(max(topic.partition_bytes))} for {size(topic.retention_bytes)}): the open "
+            f"segment is never deleted, and segment.bytes is {size(topic.segment_bytes)}.",
+            f"Close segments sooner: {set_config(topic.name, 'segment.bytes', smaller)}.",
+            tuple(found),
+        )
+    if found := _where(topics, outlived):
+        topic = _first(found)
+        age_ms = now_ms - min(each.first_ms for each in topic.times)
+        yield Finding(
+            "open-segment-stays",
+            f"In {named('topic', found)} records are far older than retention.ms "
+            f"({duration(age_ms)} for {duration(topic.retention_ms)}): a segment stays as long as "
+            f"its newest record, and segment.ms is {duration(topic.segment_ms)}.",
+            f"Close segments sooner: {set_config(topic.name, 'segment.ms', topic.retention_ms)}.",
+            tuple(found),
+        )
+
+
+def _largest_ms(topic: _Topic) -> int:
+    return max((each.largest_ms for each in topic.times), default=-1)
+
+
+def _unit(timestamp: int, now_ms: int) -> str:
+    """The end of a sentence on a time that would be about now in another unit."""
+    for per_ms, name in ((0.001, "seconds"), (1000, "microseconds"), (1_000_000, "nanoseconds")):
+        if 0.5 < timestamp / per_ms / now_ms < 2:
+            return f"; {timestamp} looks like {name}, not milliseconds"
+    return ""
+
+
+def _future_times(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
+    found = _where(topics, lambda t: t.retention_ms >= 0 and _largest_ms(t) > now_ms + _FUTURE_MS)
+    if found:
+        topic = _first(found)
+        largest_ms = _largest_ms(topic)
+        yield Finding(
+            "future-timestamps",
+            f"In {named('topic', found)} records have timestamps {duration(largest_ms - now_ms)} "
+            "in the future, and retention.ms deletes nothing from there on until then"
+            f"{_unit(largest_ms, now_ms)}.",
+            "Mend the producer's clock or unit, or let the broker stamp records: "
+            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}. Those that are there go by "
+            "retention.bytes, or by `minikafka topics delete-records`.",
+            tuple(found),
+        )
+
+
+def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
+    intervals = (int(each.get(CHECK_INTERVAL, 0)) for each in state.broker_configs.values())
+    # Records that were written in time are gone by then.
+    grace_ms = (max(intervals, default=0) or 5 * _MINUTE_MS) + _MINUTE_MS
+
+    def oldest_ms(topic: _Topic) -> int:
+        return min((each.largest_ms for each in topic.times), default=now_ms)
+
+    found = _where(topics, lambda t: 0 <= t.retention_ms < now_ms - oldest_ms(t) - grace_ms)
+    if found:
+        topic = _first(found)
+        yield Finding(
+            "expired-timestamps",
+            f"In {named('topic', found)} even the newest records have timestamps "
+            f"{duration(now_ms - oldest_ms(topic))} old, more than retention.ms "
+            f"({duration(topic.retention_ms)}): they vanish within minutes of being written"
+            f"{_unit(oldest_ms(topic), now_ms)}.",
+            "Check the producer's timestamps and the clocks. To keep old records, raise "
+            f"retention.ms or let the broker stamp them: "
+            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}.",
+            tuple(found),
+        )
+
+
+def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:
+    emptied = {place.topic for place in state.emptied}
+    if found := _where(topics, lambda t: t.name in emptied and not t.times and t.retention_ms >= 0):
+        topic = _first(found)
+        yield Finding(
+            "all-records-deleted",
+            f"All records of {named('topic', found)} have been deleted.",
+            f"If that came sooner than retention.ms ({duration(topic.retention_ms)}), their "
+            "timestamps were older than that or a broker's clock is ahead. Write one and look at "
+            f"its timestamp: {command('consume', topic.name, '--json')}.",
+            tuple(found),
+            is_note=True,
+        )

@@ -1,0 +1,65 @@
+"""Names, amounts and commands as they stand in the sentences of findings."""
+
+import shlex
+from collections.abc import Iterable
+from typing import Final
+
+_NAMED: Final = 3
+_DURATIONS: Final = (
+    (365 * 86_400_000, "years"),
+    (86_400_000, "days"),
+    (3_600_000, "hours"),
+    (60_000, "minutes"),
+    (1000, "s"),
+)
+_SIZES: Final = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
+
+
+def some(names: Iterable[object]) -> str:
+    """`a`, `a and b`, `a, b, c and 5 more`."""
+    texts = [str(name) for name in names]
+    if len(texts) > _NAMED + 1:
+        texts[_NAMED:] = [f"{len(texts) - _NAMED} more"]
+    return " and ".join(filter(None, (", ".join(texts[:-1]), *texts[-1:])))
+
+
+def named(kind: str, names: Iterable[object]) -> str:
+    """`topic a`, `topics a and b`."""
+    listed = list(names)
+    return f"{kind}{'' if len(listed) == 1 else 's'} {some(listed)}"
+
+
+def counted(count: int, kind: str) -> str:
+    """`1 broker`, `3 brokers`."""
+    return f"{count:,} {kind}{'' if count == 1 else 's'}"
+
+
+def partition_names(places: Iterable[tuple[str, int]]) -> tuple[str, ...]:
+    """`orders-0`, in order."""
+    return tuple(f"{topic}-{partition}" for topic, partition in sorted(places))
+
+
+def duration(ms: float) -> str:
+    """In the largest unit of which it is about two."""
+    for unit_ms, name in _DURATIONS:
+        if ms >= 1.95 * unit_ms:
+            return f"{ms / unit_ms:,.0f} {name}"
+    return f"{ms:.0f} ms"
+
+
+def size(count: int) -> str:
+    """Bytes in the largest unit that they fill."""
+    for unit, name in _SIZES:
+        if count >= unit:
+            return f"{count / unit:.1f} {name}"
+    return f"{count} bytes"
+
+
+def command(*words: object) -> str:
+    """A `minikafka` command in backticks, which a shell takes as these words whatever they hold."""
+    return f"`{shlex.join(['minikafka', *map(str, words)])}`"
+
+
+def set_config(topic: str, key: str, value: object) -> str:
+    """The command that changes a setting of a topic."""
+    return command("configs", "alter", "topic", topic, "--set", f"{key}={value}")

@@ -1,0 +1,162 @@
+"""A node from its own machine: settings, directories, process, voters; then as a client sees it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from minikafka.broker.configuration import Loaded, load
+from minikafka.broker.configuration_files import read_properties
+from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
+from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.host import judge_host
+from minikafka.doctor.judging.quorum import judge_quorum
+from minikafka.doctor.observations import Address, Host, Visit
+from minikafka.doctor.observing.host import User, observe_host
+from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, visit_all
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.tasks import Scope
+from minikafka.security.errors import SecurityConfigError
+from minikafka.security.node import NodeSecurity
+from minikafka.settings.broker import BrokerSettings, Listener
+from minikafka.settings.declare import SettingError
+from minikafka.settings.derived import security_protocols
+from minikafka.settings.keys.listeners import parse_host_and_port
+from minikafka.settings.keys.sasl import system_properties
+from minikafka.settings.text_file import TextFileError
+from minikafka_client.config import ClientConfig
+
+
+class NodeStart(NamedTuple):
+    """How the node is started: the arguments of `minikafka-broker`, and by whom, if known."""
+
+    file: str
+    overrides: Sequence[str] = ()
+    cluster_id: str | None = None
+    user: User | None = None
+
+
+async def examine_node(
+    start: NodeStart,
+    bootstrap: str | None,
+    client_options: Mapping[str, Any],
+    *,
+    timeout_s: float = TIMEOUT_S,
+    watch_s: float = WATCH_S,
+) -> Report:
+    """The environment counts as it does for the node. Without `bootstrap` a client's way begins at
+    one of the node's listeners. Raises OSError if the file cannot be read, ConfigError.
+    """
+    try:
+        loaded = load(read_properties(start.file), start.overrides, os.environ)
+        settings = loaded.settings(system_properties(os.environ))
+    except (SettingError, TextFileError) as error:
+        return Report.of([_wrong_setting(start.file, error)])
+    host = observe_host(settings, start.user)
+    # The image's variable counts only for empty directories, so it is no matter to one that runs.
+    cluster_id = start.cluster_id or (None if host.process else os.environ.get("CLUSTER_ID"))
+    report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
+    report += await _examine_quorum(start.file, settings, host, timeout_s)
+    if bootstrap is None:
+        bootstrap = _own_address(settings, client_options)
+    if bootstrap is None:
+        why = "name a broker with -b, and a client's settings for TLS and SASL with -F"
+        return report + _unseen_process(host) + Report(unseen=(f"{UNSEEN_CLUSTER}: {why}.",))
+    outside = await examine_addresses(
+        bootstrap, client_options, timeout_s=timeout_s, watch_s=watch_s
+    )
+    if not any(each.code in ("refused", "silent") for each in outside.findings):
+        return report + _unseen_process(host) + outside
+    if report.findings:  # the closed port is their effect
+        return report + Report(unseen=outside.unseen)
+    return report + (outside if host.process else _not_running(start.file, host, bootstrap))
+
+
+def _wrong_setting(file: str, error: Exception) -> Finding:
+    problem = f"A node does not start with {file}: {str(error).removesuffix('.')}."
+    return Finding("wrong-setting", problem, "docs/configuration.md has every setting.", (file,))
+
+
+def _misspelt(loaded: Loaded) -> Iterator[Finding]:
+    for key, meant in loaded.unknown:
+        remedy = "Remove it." if meant is None else f"Write {meant}, if that was meant."
+        problem = f"There is no setting {key}: it is ignored."
+        yield Finding("unknown-setting", problem, remedy, (key,), is_note=True)
+
+
+def _unseen_process(host: Host) -> Report:
+    line = "the node's open files: its process is not to be seen by this user on this machine."
+    return Report(unseen=() if host.process else (line,))
+
+
+def _not_running(file: str, host: Host, bootstrap: str) -> Report:
+    problem = f"The node does not run: nothing answers at {bootstrap}."
+    remedy = (
+        f"Nothing was found that keeps user {host.user} from starting it; for another user, say "
+        "--user NAME. If it has ended by itself, the last line of its log says why."
+    )
+    return Report.of([Finding("not-running", problem, remedy, (file,))])
+
+
+def _local(listener: Listener) -> Address:
+    is_any = listener.host in ("", "0.0.0.0", "::")
+    return Address("localhost" if is_any else listener.host, listener.port)
+
+
+def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) -> str | None:
+    """A listener that takes such a client; that of the brokers first, whose advertised address
+    must hold on this machine too.
+    """
+    security = ClientConfig.of("localhost:1", client_options).security
+    protocol = ("SASL_" if security.sasl else "") + ("SSL" if security.tls else "PLAINTEXT")
+    fitting = [e for e in settings.broker_listeners() if e.security_protocol == protocol and e.port]
+    fitting.sort(key=lambda each: each.name != settings.inter_broker_listener_name)
+    return str(_local(fitting[0])) if fitting else None
+
+
+async def _examine_quorum(
+    file: str, settings: BrokerSettings, host: Host, timeout_s: float
+) -> Report:
+    """Visit the voters with the node's own certificate and login."""
+    scope = Scope("doctor", lambda name, error: None)  # a failed login shows in its visit
+    try:
+        builder = NodeSecurity(settings, WallClock(), scope).to_controllers
+        protocol = security_protocols(settings)[settings.controller_listener_names[0]]
+        visitor = Visitor(
+            lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
+            protocol.endswith("SSL"),
+            timeout_s,
+        )
+        voters = _configured_voters(settings)
+        visits = await visit_all(
+            voters, visitor, [id_ for id_ in voters.values() if id_ is not None]
+        )
+        if not settings.controller_quorum_voters:
+            voters |= _named_voters(visits)
+            visits |= await visit_all(voters.keys() - visits.keys(), visitor)
+    except SecurityConfigError as error:
+        if host.process is None:
+            return Report.of([_wrong_setting(file, error)])
+        return Report(unseen=(f"the voters: {error}.",))
+    finally:
+        await scope.close()
+    return Report.of(judge_quorum(settings, host, voters, visits))
+
+
+def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
+    """A node that stands alone has port 0 for its controller."""
+    if voters := settings.controller_quorum_voters:
+        return {Address(each.host, each.port): each.id for each in voters if each.port}
+    servers = map(parse_host_and_port, settings.controller_quorum_bootstrap_servers)
+    return {Address(*each): None for each in servers if each is not None}
+
+
+def _named_voters(visits: Mapping[Address, Visit]) -> dict[Address, int | None]:
+    """Those of a dynamic quorum, as far as a controller without a leader remembers them."""
+    return {
+        Address(node.host, node.port): node.node_id
+        for visit in visits.values()
+        if visit.is_controller and visit.leader_id < 0
+        for node in visit.nodes
+    }

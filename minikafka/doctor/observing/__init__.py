@@ -1,0 +1,1 @@
+"""Asks brokers and reads files; changes nothing, and waits for nothing without a limit."""

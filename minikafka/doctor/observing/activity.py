@@ -1,0 +1,167 @@
+"""Watches groups and open transactions until each has moved on, or the time is up."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from minikafka.doctor.judging.groups import OVERDUE_MS, is_worth_watching, standing
+from minikafka.doctor.observations import Activity, OpenTransaction
+from minikafka.operations import (
+    GroupLag,
+    Survey,
+    describe_topics,
+    group_lags,
+    offsets_at,
+    partitions_of,
+)
+from minikafka.operations.topics import first_offsets_from, partition_name
+from minikafka.runtime.clock import WallClock
+from minikafka_client import (
+    LATEST,
+    GroupListing,
+    ProducerDescription,
+    TopicPartition,
+    TransactionDescription,
+)
+
+_GROUPS_MAX: Final = 200
+_WATCHED_MAX: Final = 20
+_PARTITIONS_MAX: Final = 10_000
+_PAUSE_S: Final = 0.5
+_HANGS_AFTER_MS: Final = 900_000
+"""The default of transaction.max.timeout.ms: a coordinator has ended all that it knows by then."""
+
+
+async def observe_activity(
+    survey: Survey, groups: Sequence[GroupListing], watch_s: float
+) -> Activity:
+    """Ends at once if no group is behind and no transaction is open. Raises ClientError."""
+    now = asyncio.get_running_loop().time
+    types = {each.group_id: each.group_type for each in groups}
+    looks = {
+        each.group.group_id: [each]
+        for each in await _look(survey, _liveliest(survey, groups), types)
+    }
+    blocked = await _blocked_partitions(survey)
+    watched = [name for name in looks if is_worth_watching(looks[name])]
+    unwatched = [name for name in watched[_WATCHED_MAX:] if looks[name][0].group.members]
+    if unwatched:
+        survey.miss("groups that are behind", f"{len(unwatched)} more than could be watched")
+    for name in unwatched:
+        del looks[name]
+    del watched[_WATCHED_MAX:]
+    began = now()
+    while (watched or blocked) and now() - began < watch_s:
+        await asyncio.sleep(_PAUSE_S)
+        seen = {each.group.group_id: each for each in await _look(survey, watched, types)}
+        for name in watched:
+            if name in seen:
+                looks[name].append(seen[name])
+            else:
+                del looks[name]
+        watched = [name for name in seen if is_worth_watching(looks[name])]
+        stable = await _offsets(survey, blocked, read_committed=True)
+        blocked = {
+            place: offset for place, offset in blocked.items() if stable.get(place) == offset
+        }
+    watched_ms = round((now() - began) * 1000)
+    places = {place for name in watched for place in standing(looks[name])}
+    overdue_below = await first_offsets_from(survey, places, WallClock().now_ms() - OVERDUE_MS)
+    return Activity(watched_ms, looks, overdue_below, await _transactions(survey, blocked))
+
+
+def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
+    """Those that are neither at rest nor empty first, then those with members."""
+    if len(groups) > _GROUPS_MAX:
+        survey.miss("groups", f"only {_GROUPS_MAX} of {len(groups)}, those with members first")
+    ordered = sorted(groups, key=lambda each: {"Stable": 1, "Empty": 2}.get(each.state, 0))
+    return [each.group_id for each in ordered[:_GROUPS_MAX]]
+
+
+async def _look(survey: Survey, names: Sequence[str], types: Mapping[str, str]) -> list[GroupLag]:
+    found = await group_lags(survey, names) if names else []
+    return [each._replace(group_type=types[each.group.group_id]) for each in found]
+
+
+async def _offsets(
+    survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
+) -> dict[TopicPartition, int]:
+    wanted = list(places)
+    found = (
+        await offsets_at(survey, wanted, LATEST, read_committed=read_committed) if wanted else {}
+    )
+    return {place: each.offset for place, each in found.items()}
+
+
+async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
+    """The last stable offsets that are below the high watermark."""
+    topics = await describe_topics(survey)
+    places = partitions_of({name: each for name, each in topics.items() if not each.is_internal})
+    if len(places) > _PARTITIONS_MAX:
+        survey.miss("open transactions", f"only in the first {_PARTITIONS_MAX} partitions")
+    # The high watermark first: a record that arrives in between is not taken for a transaction's.
+    ends = await _offsets(survey, places[:_PARTITIONS_MAX], read_committed=False)
+    stable = await _offsets(survey, (place for place in ends if ends[place]), read_committed=True)
+    return {place: offset for place, offset in stable.items() if offset < ends[place]}
+
+
+async def _transactions(
+    survey: Survey, blocked: Mapping[TopicPartition, int]
+) -> list[OpenTransaction]:
+    """Whose they are, as far as the client may know."""
+    if not blocked:
+        return []
+    admin = survey.admin
+    producers = await survey.each(
+        sorted(blocked)[:_GROUPS_MAX],
+        lambda place: f"producers of {partition_name(place)}",
+        lambda place, ms: admin.describe_producers(place, timeout_ms=ms),
+    )
+    writers = {
+        place: producer
+        for place, of_partition in producers.items()
+        for producer in of_partition
+        if producer.transaction_start_offset == blocked[place]
+    }
+    known = await _coordinated(survey, {each.producer_id for each in writers.values()})
+    now_ms = WallClock().now_ms()
+    return [
+        _transaction(place, offset, writers.get(place), known, now_ms)
+        for place, offset in sorted(blocked.items())
+    ]
+
+
+async def _coordinated(survey: Survey, producer_ids: set[int]) -> dict[int, TransactionDescription]:
+    if not producer_ids:
+        return {}
+    admin = survey.admin
+    listed = await survey.ask(
+        "transactions",
+        lambda ms: admin.list_transactions(producer_ids=sorted(producer_ids), timeout_ms=ms),
+    )
+    described = await survey.each(
+        (each.transactional_id for each in listed or ()),
+        "transaction {}".format,
+        lambda name, ms: admin.describe_transaction(name, timeout_ms=ms),
+    )
+    return {each.producer_id: each for each in described.values()}
+
+
+def _transaction(
+    place: TopicPartition,
+    offset: int,
+    writer: ProducerDescription | None,
+    known: Mapping[int, TransactionDescription],
+    now_ms: int,
+) -> OpenTransaction:
+    if writer is None:
+        return OpenTransaction(place, offset)
+    found = known.get(writer.producer_id)
+    if found is None or place not in found.partitions:
+        # A coordinator does not list what the client has no right to see, so the age decides.
+        silent_ms = now_ms - writer.last_timestamp_ms
+        return OpenTransaction(place, offset, None, silent_ms, 0, silent_ms > _HANGS_AFTER_MS)
+    open_ms = now_ms - found.start_time_ms
+    return OpenTransaction(place, offset, found.transactional_id, open_ms, found.timeout_ms)

@@ -1,0 +1,132 @@
+"""A cluster's state at one moment: health, settings, sizes, the times of its records.
+
+On a huge cluster the settings and times are those of its largest topics.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from minikafka.doctor.judging.replication import DEFAULT_FACTOR, INTERNAL_TOPICS, MIN_ISR
+from minikafka.doctor.judging.retention import CHECK_INTERVAL, TOPIC_KEYS
+from minikafka.doctor.observations import ClusterState, RecordTimes
+from minikafka.operations import (
+    Health,
+    Survey,
+    cluster_health,
+    log_dirs,
+    offsets_at,
+    partitions_of,
+    topic_sizes,
+)
+from minikafka.runtime.clock import WallClock
+from minikafka_client import (
+    EARLIEST,
+    MAX_TIMESTAMP,
+    ConfigEntry,
+    ConfigSource,
+    GroupListing,
+    LogDirDescription,
+    ResourceType,
+    Timeout,
+    TopicPartition,
+)
+
+_TOPICS_MAX: Final = 500
+_PARTITIONS_MAX: Final = 2_000
+_BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
+
+
+async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
+    """What cannot be had is left in the survey's gaps. ClientError if no broker answers."""
+    admin, clock = survey.admin, WallClock()
+    before_ms = clock.now_ms()
+    health = await cluster_health(survey)
+    clock_ahead_ms = _clock_ahead_ms(health, before_ms, clock.now_ms())
+    live = [each.node_id for each in health.overview.brokers if not each.is_fenced]
+    directories = await log_dirs(survey, live)
+    names = _largest_topics(survey, health, directories)
+    of_brokers, of_topics, (times, emptied), features = await asyncio.gather(
+        survey.each_broker(
+            live,
+            lambda node_id, ms: admin.describe_configs(
+                ResourceType.BROKER, node_id, keys=_BROKER_KEYS, timeout_ms=ms
+            ),
+        ),
+        survey.each(
+            names,
+            "configs of {}".format,
+            lambda name, ms: admin.describe_configs(
+                ResourceType.TOPIC, name, keys=(MIN_ISR, *TOPIC_KEYS), timeout_ms=ms
+            ),
+        ),
+        _record_times(survey, health, names),
+        survey.ask("features", lambda ms: admin.describe_features(timeout_ms=ms)),
+    )
+    return ClusterState(
+        wall_ms=clock.now_ms(),
+        health=health,
+        silent_brokers=sorted(survey.silent_brokers.intersection(live)),
+        is_quorum_silent=any(
+            gap.subject == "quorum" and isinstance(gap.error, Timeout) for gap in survey.gaps
+        ),
+        broker_configs={node_id: _values(each) for node_id, each in of_brokers.items()},
+        explicit=frozenset(
+            key
+            for configs in of_brokers.values()
+            for key, entry in configs.items()
+            if entry.source is not ConfigSource.DEFAULT_CONFIG
+        ),
+        topic_configs={name: _values(each) for name, each in of_topics.items()},
+        log_dirs=directories,
+        record_times=times,
+        emptied=emptied,
+        features=features or {},
+        group_types=frozenset(each.group_type for each in groups),
+        clock_ahead_ms=clock_ahead_ms,
+    )
+
+
+def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
+    return {key: entry.value for key, entry in configs.items() if entry.value is not None}
+
+
+def _clock_ahead_ms(health: Health, before_ms: int, after_ms: int) -> int:
+    """The quorum's leader says that it has caught up with itself just now, by its clock."""
+    quorum = health.overview.quorum
+    theirs_ms = -1 if quorum is None else max(each.last_caught_up_ms for each in quorum.voters)
+    return 0 if theirs_ms < 0 else theirs_ms - min(max(theirs_ms, before_ms), after_ms)
+
+
+def _largest_topics(
+    survey: Survey, health: Health, directories: Mapping[int, list[LogDirDescription]]
+) -> list[str]:
+    by_size = [each.topic for each in topic_sizes(directories) if each.topic in health.topics]
+    refusing = [place.topic for place in health.under_min_isr]
+    names = list(dict.fromkeys((*refusing, *by_size, *health.topics)))
+    if len(names) > _TOPICS_MAX:
+        survey.miss("settings and timestamps", f"only of the {_TOPICS_MAX} largest topics")
+    return names[:_TOPICS_MAX]
+
+
+async def _record_times(
+    survey: Survey, health: Health, names: Sequence[str]
+) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
+    """Of the partitions that have records, and those that had some."""
+    topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
+    offline = set(health.offline)
+    places = [place for place in partitions_of(topics) if place not in offline]
+    if len(places) > _PARTITIONS_MAX:
+        survey.miss("timestamps", f"only of {_PARTITIONS_MAX} partitions of the largest topics")
+    largest = await offsets_at(survey, places[:_PARTITIONS_MAX], MAX_TIMESTAMP)
+    stamped = {place for place, found in largest.items() if found.timestamp_ms >= 0}
+    first = await offsets_at(survey, stamped, 0)
+    times = {
+        place: RecordTimes(found.timestamp_ms, largest[place].timestamp_ms)
+        for place, found in first.items()
+        if found.offset >= 0
+    }
+    starts = await offsets_at(survey, largest.keys() - times.keys(), EARLIEST)
+    return times, [place for place, found in starts.items() if found.offset > 0]

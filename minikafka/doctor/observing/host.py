@@ -1,0 +1,201 @@
+"""A node's directories and process, as its machine shows them. Takes no lock, and writes nothing.
+
+The process is found in /proc; where there is none, or it is another user's, it stays unseen.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import pwd
+import resource
+import stat
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from minikafka.doctor.observations import Directory, Host, Process
+from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.log.partition_directories import STRAY_SUFFIX
+from minikafka.log.segment_files import LOG_SUFFIX
+from minikafka.quorum.storage import METADATA_LOG
+from minikafka.raft.election_state import FILE_NAME as QUORUM_STATE
+
+if TYPE_CHECKING:
+    from minikafka.settings.broker import BrokerSettings
+
+CONFLICT_FILE: Final = "metadata-conflict"
+_LOCK: Final = ".lock"
+_ENTRIES_MAX: Final = 200_000
+"""Of one log directory: about a second's work."""
+_FULL_ACCESS: Final = os.R_OK | os.W_OK | os.X_OK
+
+
+class User(NamedTuple):
+    """Who runs the node."""
+
+    user_id: int
+    name: str
+    group_ids: frozenset[int]
+
+    @classmethod
+    def of(cls, user: int | str) -> User:
+        """By name or number; a container's user may have no name. KeyError for an unknown name."""
+        if isinstance(user, str) and not user.isdecimal():
+            user = pwd.getpwnam(user).pw_uid
+        try:
+            entry = pwd.getpwuid(int(user))
+        except KeyError:
+            return cls(int(user), str(user), frozenset())
+        groups = os.getgrouplist(entry.pw_name, entry.pw_gid)
+        return cls(entry.pw_uid, entry.pw_name, frozenset(groups))
+
+    def may(self, path: Path, access: int) -> bool:
+        """For another user than ours by the mode alone, without access control lists."""
+        if self.user_id == os.geteuid():
+            return os.access(path, access)
+        status = path.stat()
+        shift = 6 if status.st_uid == self.user_id else 3 if status.st_gid in self.group_ids else 0
+        return self.user_id == 0 or status.st_mode >> shift & access == access
+
+
+def observe_host(settings: BrokerSettings, user: User | None) -> Host:
+    """Without `user`, the node's is that of its process, else ours; for root, the data's owner."""
+    metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
+    process = _find_process(metadata_directory)
+    start = Path(process.directory if process else ".").absolute()
+    paths = [start / each for each in dict.fromkeys((metadata_directory, *settings.log_dirs))]
+    user = user or User.of(_likely_user_id(process, paths[0]))
+    metadata_log = paths[0] / METADATA_LOG
+    return Host(
+        user.name,
+        [_directory(path, user) for path in paths],
+        process,
+        resource.getrlimit(resource.RLIMIT_NOFILE)[1],
+        _known_voters(metadata_log / QUORUM_STATE),
+        _text(metadata_log / CONFLICT_FILE),
+    )
+
+
+def _likely_user_id(process: Process | None, path: Path) -> int:
+    if process is not None:
+        return process.user_id
+    return path.stat().st_uid if os.geteuid() == 0 and path.exists() else os.geteuid()
+
+
+def _text(path: Path) -> str | None:
+    """None for a file that is not there; one that may not be read is among the forbidden."""
+    try:
+        return path.read_text(errors="replace")
+    except OSError:
+        return None
+
+
+def _known_voters(path: Path) -> frozenset[int]:
+    """None are noted for a dynamic quorum."""
+    try:
+        return frozenset(each["voterId"] for each in json.loads(_text(path) or "")["currentVoters"])
+    except (ValueError, KeyError, TypeError):
+        return frozenset()
+
+
+# --- directories
+
+
+def _directory(path: Path, user: User) -> Directory:
+    there = next(each for each in (path, *path.parents) if os.access(each, os.F_OK))
+    space = os.statvfs(there)
+    found = Directory(
+        str(path),
+        is_read_only=bool(space.f_flag & os.ST_RDONLY),
+        total_bytes=space.f_blocks * space.f_frsize,
+        usable_bytes=space.f_bavail * space.f_frsize,
+    )
+    if not there.is_dir():
+        return found._replace(damage=f"{there} is no directory")
+    forbidden = [each for each in reversed(there.parents) if not user.may(each, os.X_OK)]
+    if not user.may(there, _FULL_ACCESS):
+        forbidden.append(there)
+    if there == path and os.access(path, os.R_OK | os.X_OK):
+        found = _with_contents(_with_meta(found, path), path, user, forbidden)
+    owned = [(str(each), User.of(each.stat().st_uid).name) for each in forbidden[:100]]
+    return found._replace(forbidden=owned)
+
+
+def _with_meta(found: Directory, path: Path) -> Directory:
+    text = _text(path / META_PROPERTIES)
+    try:
+        return found if text is None else found._replace(meta=MetaProperties.decode(text.encode()))
+    except ValueError as error:
+        return found._replace(damage=f"{META_PROPERTIES} is damaged ({error})")
+
+
+def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Path]) -> Directory:
+    """Adds to `forbidden`. A running node removes files and folders meanwhile."""
+    partition_count = segment_count = entry_count = 0
+    strays = []
+    for entry in sorted(path.iterdir()):
+        with suppress(FileNotFoundError, PermissionError):
+            if entry.name.endswith(STRAY_SUFFIX):
+                strays.append((entry.name, sum(each.stat().st_size for each in entry.iterdir())))
+            elif entry.name == _LOCK:
+                forbidden += _forbidden([entry], user, os.W_OK)
+            elif not stat.S_ISDIR(entry.stat().st_mode):
+                forbidden += _forbidden([entry], user, os.R_OK)
+            elif "-" in entry.name and entry_count < _ENTRIES_MAX:
+                partition_count += entry.name != METADATA_LOG
+                forbidden += _forbidden([entry], user, _FULL_ACCESS)
+                names = [each.name for each in entry.iterdir()]
+                entry_count += len(names)
+                segment_count += sum(name.endswith(LOG_SUFFIX) for name in names)
+                written = [entry / name for name in names if name.endswith((LOG_SUFFIX, "index"))]
+                forbidden += _forbidden(written, user, os.R_OK | os.W_OK)
+    return found._replace(
+        partition_count=partition_count, segment_count=segment_count, strays=strays
+    )
+
+
+def _forbidden(paths: list[Path], user: User, access: int) -> list[Path]:
+    return [path for path in paths if not user.may(path, access) and path.exists()]
+
+
+# --- the process
+
+
+def _find_process(directory: str) -> Process | None:
+    """The one that has the lock file open; a relative directory is taken from its own."""
+    for folder in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # it has ended, or is not ours to look at
+            lock = (folder / "cwd").readlink() / directory / _LOCK
+            if not lock.exists():
+                continue
+            targets = _open_files(folder)
+            if str(lock.resolve()) in targets and _is_this_node(folder, directory):
+                return _process(folder, targets)
+    return None
+
+
+def _is_this_node(folder: Path, directory: str) -> bool:
+    """Nodes in other folders may have the same relative `log.dirs`: the one here comes first."""
+    ours = Path(directory) / _LOCK
+    return not ours.exists() or ours.samefile(folder / "cwd" / directory / _LOCK)
+
+
+def _open_files(folder: Path) -> list[str]:
+    targets = []
+    for descriptor in (folder / "fd").iterdir():
+        with suppress(FileNotFoundError):
+            targets.append(str(descriptor.readlink()))
+    return targets
+
+
+def _process(folder: Path, targets: list[str]) -> Process:
+    limits = (folder / "limits").read_text()
+    return Process(
+        pid=int(folder.name),
+        user_id=int((folder / "status").read_text().partition("\nUid:")[2].split()[1]),
+        directory=str((folder / "cwd").readlink()),
+        file_limit=int(limits.partition("Max open files")[2].split()[0]),
+        file_count=len(targets),
+        socket_count=sum(target.startswith("socket:") for target in targets),
+    )

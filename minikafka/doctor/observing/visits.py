@@ -1,0 +1,267 @@
+"""Goes to an address as a client does: name, port, TLS, login, a first question.
+
+Where that fails, it finds out what the port speaks instead. Those probes carry no credentials.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import ExitStack, closing
+from ipaddress import ip_address
+from typing import Final, NamedTuple
+
+from minikafka.channel.channel import Channel
+from minikafka.channel.connector import open_channel
+from minikafka.channel.errors import ChannelError, RequestTimedOut, UnsupportedApi, is_refusal
+from minikafka.channel.frame_receiver import UnexpectedTls
+from minikafka.channel.sasl_mechanisms import AuthenticationFailed
+from minikafka.doctor.observations import ANOTHER_NODE, Address, Obstacle, Visit, Way
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, MalformedMessage
+from minikafka.protocol.messages.describe_cluster import (
+    DescribeClusterRequest,
+    DescribeClusterResponse,
+)
+from minikafka.protocol.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResponse,
+)
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from minikafka_client import ClientError, Node, ResourceType, SaslError, TlsError
+from minikafka_client.security.diagnosis import diagnose
+from minikafka_client.security.settings import Security
+
+CLIENT_ID: Final = "minikafka-doctor"
+_CONTROLLERS: Final = 2
+_PROPAGATION_S: Final = 1.0
+"""Brokers that follow one controller have all heard of a new topic by then."""
+
+
+class Visitor(NamedTuple):
+    """How connections are opened and logged in, and how long each step may take."""
+
+    open: Callable[[Address], Awaitable[Channel]]
+    uses_tls: bool
+    timeout_s: float
+
+
+def as_client(security: Security, timeout_s: float) -> Visitor:
+    """With the certificates and credentials of a client."""
+    authenticator = security.authenticator()
+
+    async def open_and_log_in(address: Address) -> Channel:
+        channel = await open_channel(
+            *address, client_id=CLIENT_ID, timeout_s=timeout_s, ssl=security.tls
+        )
+        with ExitStack() as on_failure:
+            on_failure.callback(channel.close)
+            if authenticator is not None:
+                await authenticator.authenticate(channel, timeout_s)
+            on_failure.pop_all()
+        return channel
+
+    return Visitor(open_and_log_in, security.tls is not None, timeout_s)
+
+
+async def follow_way(bootstrap: Iterable[Address], visitor: Visitor) -> Way:
+    """Visit the bootstrap addresses, then each broker that the first to answer names."""
+    visits = await visit_all(bootstrap, visitor)
+    given = list(visits)
+    first = next((each for each in visits.values() if each.nodes and not each.is_controller), None)
+    told = {n.node_id: Address(n.host, n.port) for n in first.nodes} if first else {}
+    visits |= await visit_all((each for each in told.values() if each not in visits), visitor)
+    brokers = [each for each in visits.values() if each.nodes and not each.is_controller]
+    if len({each.topics for each in brokers}) > 1:
+        await asyncio.sleep(_PROPAGATION_S)
+        again = await visit_all((each.address for each in brokers), visitor)
+        visits |= _with_lasting_differences(brokers, again)
+    return Way([visits[each] for each in given], {id_: visits[at] for id_, at in told.items()})
+
+
+def _with_lasting_differences(
+    before: Collection[Visit], after: dict[Address, Visit]
+) -> dict[Address, Visit]:
+    """The earlier visits, without the topics that were just being created or deleted."""
+    passing: set[str] = set()
+    for each in before:
+        if after[each.address].obstacle is None:
+            passing |= each.topics ^ after[each.address].topics
+    return {each.address: each._replace(topics=each.topics - passing) for each in before}
+
+
+async def visit_all(
+    addresses: Iterable[Address], visitor: Visitor, expected_ids: Collection[int] = ()
+) -> dict[Address, Visit]:
+    """All at the same time. A node is recognised among `expected_ids` and those that it names."""
+    visits = (_visit(address, visitor, expected_ids) for address in dict.fromkeys(addresses))
+    return {each.address: each for each in await asyncio.gather(*visits)}
+
+
+async def _visit(address: Address, visitor: Visitor, expected_ids: Collection[int]) -> Visit:
+    visit = await _knock(address, visitor.timeout_s)
+    if visit.obstacle is not None:
+        return visit
+    try:
+        channel = await visitor.open(address)
+    except (ChannelError, ClientError) as error:
+        obstacle, detail = await _why_not_opened(address, visitor, error)
+        return visit._replace(obstacle=obstacle, detail=detail)
+    try:
+        with closing(channel):
+            visit = await _ask_about_cluster(channel, visit, visitor.timeout_s)
+            candidates = {*expected_ids, *(node.node_id for node in visit.nodes)}
+            return visit._replace(node_id=await _node_id(channel, candidates, visitor.timeout_s))
+    except RequestTimedOut:
+        return visit._replace(obstacle=Obstacle.SILENT)
+    except ChannelError:
+        # A SASL listener answers ApiVersions, and hangs up on the first other request.
+        mechanisms = await _mechanisms(address, visitor)
+        obstacle = Obstacle.WANTS_LOGIN if mechanisms else Obstacle.CLOSED
+        return visit._replace(obstacle=obstacle, detail=" or ".join(mechanisms))
+
+
+async def _knock(address: Address, timeout_s: float) -> Visit:
+    """The name and the port."""
+    loop = asyncio.get_running_loop()
+    try:
+        async with asyncio.timeout(timeout_s):
+            found = await loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as error:
+        return Visit(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
+    is_loopback = all(ip_address(at[0]).is_loopback for *_, at in found)
+    try:
+        async with asyncio.timeout(timeout_s):
+            transport, _ = await loop.create_connection(asyncio.Protocol, *address)
+    except OSError as error:
+        obstacle = Obstacle.REFUSED if is_refusal(error) else Obstacle.UNREACHABLE
+        return Visit(address, obstacle, _reason(error, timeout_s), is_loopback)
+    transport.abort()
+    return Visit(address, is_loopback=is_loopback)
+
+
+def _reason(error: Exception, timeout_s: float) -> str:
+    return getattr(error, "strerror", None) or str(error) or f"no answer in {timeout_s:g} s"
+
+
+async def _ask_about_cluster(channel: Channel, visit: Visit, timeout_s: float) -> Visit:
+    try:
+        channel.version_of(ApiKey.METADATA)
+    except UnsupportedApi:
+        request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
+        quorum = await channel.call(request, DescribeClusterResponse, timeout_s)
+        return visit._replace(
+            is_controller=True,
+            cluster_id=quorum.cluster_id or None,
+            nodes=tuple(Node(each.broker_id, each.host, each.port) for each in quorum.brokers),
+            leader_id=quorum.controller_id,
+        )
+    answer = await channel.call(MetadataRequest(topics=None), MetadataResponse, timeout_s)
+    return visit._replace(
+        cluster_id=answer.cluster_id,
+        nodes=tuple(sorted(Node(each.node_id, each.host, each.port) for each in answer.brokers)),
+        topics=frozenset(each.name for each in answer.topics if each.name),
+    )
+
+
+async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: float) -> int | None:
+    """No response says who sends it, but a node describes no other node's configs than its own."""
+    resources = [
+        DescribeConfigsResource(
+            resource_type=ResourceType.BROKER,
+            resource_name=str(node_id),
+            configuration_keys=["broker.id"],
+        )
+        for node_id in candidates
+    ]
+    try:
+        request = DescribeConfigsRequest(resources=resources)
+        results = (await channel.call(request, DescribeConfigsResponse, timeout_s)).results
+    except UnsupportedApi:
+        return None
+    own = [int(each.resource_name) for each in results if not each.error_code]
+    if {each.error_code for each in results} == {ErrorCode.INVALID_REQUEST}:
+        return ANOTHER_NODE
+    return own[0] if len(own) == 1 else None
+
+
+async def _mechanisms(address: Address, visitor: Visitor) -> list[str]:
+    """Those that a listener with SASL names when it is asked for one that there is not."""
+    try:
+        with closing(await visitor.open(address)) as channel:
+            request = SaslHandshakeRequest(mechanism="WHICH")
+            answer = await channel.call(request, SaslHandshakeResponse, visitor.timeout_s)
+    except (ChannelError, ClientError):
+        return []
+    return sorted(answer.mechanisms)
+
+
+# --- what a port speaks instead
+
+
+async def _why_not_opened(
+    address: Address, visitor: Visitor, error: ChannelError | ClientError
+) -> tuple[Obstacle, str]:
+    causes: list[BaseException] = [error]
+    while causes[-1].__cause__ is not None:
+        causes.append(causes[-1].__cause__)
+    text = str(error).replace(f"{address.host}:{address.port}: ", "")
+    if any(isinstance(each, SaslError | AuthenticationFailed) for each in causes):
+        return Obstacle.LOGIN_FAILED, text
+    if isinstance(causes[-1], UnexpectedTls):
+        return Obstacle.WANTS_TLS, ""
+    is_silent = any(isinstance(each.__context__ or each, TimeoutError) for each in causes)
+    is_silent |= isinstance(causes[-1], RequestTimedOut)
+    # Who has not answered in time is probably frozen, and not worth the same time twice more.
+    timeout_s = visitor.timeout_s / 4 if is_silent else visitor.timeout_s
+    if not visitor.uses_tls and await _speaks_tls(address, timeout_s):
+        return Obstacle.WANTS_TLS, ""
+    if visitor.uses_tls and isinstance(error, ChannelError):
+        if await _speaks_plainly(address, timeout_s):
+            return Obstacle.WANTS_NO_TLS, ""
+        reason = diagnose(error, address, uses_tls=True)
+        is_tls = isinstance(reason, TlsError) or "after the TLS handshake" in str(reason)
+        if is_tls and not await _speaks_http(address, timeout_s):
+            return Obstacle.TLS_FAILED, str(reason)
+    if await _speaks_http(address, timeout_s):
+        return Obstacle.WEB_SERVER, ""
+    if isinstance(causes[-1], MalformedMessage):
+        return Obstacle.NOT_KAFKA, text
+    return (Obstacle.SILENT if is_silent else Obstacle.CLOSED), text
+
+
+async def _speaks_plainly(address: Address, timeout_s: float) -> bool:
+    try:
+        (await open_channel(*address, client_id=CLIENT_ID, timeout_s=timeout_s)).close()
+    except ChannelError:
+        return False
+    return True
+
+
+async def _speaks_tls(address: Address, timeout_s: float) -> bool:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # Nothing is sent over this connection, so it does not matter who is at its other end.
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    loop = asyncio.get_running_loop()
+    try:
+        async with asyncio.timeout(timeout_s):
+            transport, _ = await loop.create_connection(asyncio.Protocol, *address, ssl=context)
+    except OSError as error:
+        return isinstance(error, ssl.SSLError) and "ALERT" in str(error.reason)
+    transport.abort()
+    return True
+
+
+async def _speaks_http(address: Address, timeout_s: float) -> bool:
+    try:
+        async with asyncio.timeout(timeout_s):
+            reader, writer = await asyncio.open_connection(*address)
+            with closing(writer):
+                writer.write(b"OPTIONS * HTTP/1.0\r\n\r\n")
+                return await reader.readexactly(5) == b"HTTP/"
+    except (OSError, EOFError):
+        return False

@@ -1,0 +1,142 @@
+"""What a node's server.properties leads to on its machine: directories, voters, open files."""
+
+import os
+import resource
+import socket
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from harness.broker import RunningBroker, free_port, new_id
+from harness.examinations import codes, examine_at_home, found, until_found
+from harness.small_disk import small_disk
+
+from minikafka.doctor.observing.host import User
+from minikafka_client import Admin, NewTopic
+
+pytestmark = pytest.mark.own_broker
+
+
+@pytest.fixture(scope="module")
+def used(tmp_path_factory: pytest.TempPathFactory) -> RunningBroker:
+    """A node that has run and is stopped."""
+    with RunningBroker(tmp_path_factory.mktemp("used")) as node:
+        node.stop()
+    return node
+
+
+@pytest.fixture
+def node(used: RunningBroker, tmp_path: Path) -> Iterator[RunningBroker]:
+    """A copy of it."""
+    copy = RunningBroker(tmp_path)
+    subprocess.run(["cp", "-a", used.log_dir, copy.log_dir], check=True)
+    yield copy
+    copy.kill()
+
+
+def state_of(directory: Path) -> dict[Path, tuple[int, int]]:
+    return {each: (each.stat().st_mtime_ns, each.stat().st_size) for each in directory.rglob("*")}
+
+
+async def test_a_node_that_is_merely_stopped_and_nothing_is_changed(node: RunningBroker) -> None:
+    before = state_of(node.directory)
+    assert codes(await examine_at_home(node)) == ["not-running"]
+    assert state_of(node.directory) == before
+
+
+async def test_a_volume_of_another_cluster_or_node(
+    node: RunningBroker, shared_broker: RunningBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert codes(await examine_at_home(node, cluster_id=new_id())) == ["another-cluster"]
+    two_disks = [f"log.dirs={node.log_dir},{shared_broker.log_dir}"]
+    assert "another-cluster" in codes(await examine_at_home(node, overrides=two_disks))
+    renamed = ["node.id=7", f"controller.quorum.voters=7@127.0.0.1:{node.controller_port}"]
+    assert codes(await examine_at_home(node, overrides=renamed))[0] == "another-node"
+    joining = [
+        "process.roles=broker",
+        f"listeners=PLAINTEXT://{node.bootstrap}",
+        "controller.quorum.voters=",
+        f"controller.quorum.bootstrap.servers=127.0.0.1:{shared_broker.controller_port}",
+    ]
+    assert codes(await examine_at_home(node, overrides=joining))[0] == "another-cluster"
+    monkeypatch.setenv("CLUSTER_ID", new_id())
+    assert codes(await examine_at_home(node)) == ["another-cluster"]
+
+
+async def test_data_of_another_user(node: RunningBroker) -> None:
+    report = await examine_at_home(node, user=User.of(os.geteuid() + 4321))
+    assert codes(report) == ["not-writable"]
+
+
+async def test_files_that_root_has_left_among_the_users(
+    node: RunningBroker, tmp_path: Path
+) -> None:
+    """It was once started with sudo."""
+    if os.geteuid():
+        pytest.skip("only root gives files away")
+    for path in (node.log_dir, *node.log_dir.rglob("*")):
+        os.chown(path, 4321, 4321)
+    segment = next(node.log_dir.glob("*/*.log"))
+    os.chown(segment, 0, 0)
+    assert str(segment) in found(await examine_at_home(node), "not-writable").subjects
+
+
+async def test_a_disk_that_is_full_and_then_read_only(tmp_path: Path) -> None:
+    node = RunningBroker(tmp_path)
+    with small_disk(node.log_dir, 1 << 20) as disk:
+        disk.fill(leave_bytes=8192)
+        assert codes(await examine_at_home(node)) == ["disk-full"]
+        subprocess.run(["mount", "-o", "remount,ro", node.log_dir], check=True)  # noqa: ASYNC221 -- at once
+        assert codes(await examine_at_home(node))[0] == "read-only"
+
+
+async def test_a_partition_that_was_set_aside(node: RunningBroker, tmp_path: Path) -> None:
+    with RunningBroker(tmp_path / "other") as other:
+        async with Admin(other.bootstrap) as admin:
+            await admin.create_topic(NewTopic("orders", 1))
+        other.stop()
+    (other.log_dir / "orders-0").rename(node.log_dir / "orders-0")
+    node.start()
+    report = await until_found(lambda: examine_at_home(node), "stray-directories")
+    assert "orders-0." in report.summary
+
+
+async def test_voters_that_cannot_be_reached(
+    node: RunningBroker, shared_broker: RunningBroker
+) -> None:
+    """Two are added to the list of a node that has data; one is down, one has the wrong port."""
+    down = f"127.0.0.1:{free_port()}"
+    voters = f"0@127.0.0.1:{node.controller_port},1@{down},2@{shared_broker.bootstrap}"
+    report = await examine_at_home(node, overrides=[f"controller.quorum.voters={voters}"])
+    assert codes(report) == ["voters-changed", "no-majority"]
+    assert found(report, "no-majority").subjects == (down, shared_broker.bootstrap)
+    assert "a broker's listener, not a controller's" in found(report, "no-majority").problem
+
+
+async def test_a_node_that_waits_for_a_majority(tmp_path: Path) -> None:
+    node, down = RunningBroker(tmp_path), f"127.0.0.1:{free_port()}"
+    voters = f"0@127.0.0.1:{node.controller_port},1@{down},2@kafka..invalid:{free_port()}"
+    node.configure({"controller.quorum.voters": voters})
+    node.format()
+    node.spawn()
+    with ExitStack() as stack:
+        stack.callback(node.kill)
+        report = await until_found(lambda: examine_at_home(node, 1), "no-majority")
+    assert f"voter 1 at {down} fails, nothing listens" in report.summary
+    assert "cannot be resolved" in report.summary
+
+
+async def test_few_descriptors_and_leaked_connections(own_broker: RunningBroker) -> None:
+    if not hasattr(resource, "prlimit"):
+        pytest.skip("the process is looked at on Linux only")
+    assert not (await examine_at_home(own_broker)).findings
+    resource.prlimit(own_broker.pid, resource.RLIMIT_NOFILE, (1024, 1024))
+    assert "limit of open files is 1024" in (await examine_at_home(own_broker)).summary
+    with ExitStack() as stack:
+        for _ in range(730):
+            stack.enter_context(socket.create_connection((own_broker.host, own_broker.port)))
+        finding = found(await examine_at_home(own_broker), "open-files")
+    assert "of them connections" in finding.problem
+    assert "max.connections.per.ip" in finding.remedy

@@ -1,0 +1,195 @@
+"""One broker whose settings, records, clock or consumers are wrong, and one whose are right."""
+
+import asyncio
+import random
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+
+import aiokafka
+import pytest
+from harness.broker import RunningBroker
+from harness.examinations import codes, examine, found, until_found
+
+from minikafka.doctor import Report, examine_cluster
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+
+HOUR_MS = 3_600_000
+DAY_MS = 24 * HOUR_MS
+WATCH_S = 6.5
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
+    settings = {"log.initial.task.delay.ms": "3600000", "transaction.state.log.num.partitions": "1"}
+    with RunningBroker(tmp_path_factory.mktemp("doctor"), settings) as running:
+        yield running
+
+
+@pytest.fixture
+async def admin(broker: RunningBroker) -> AsyncIterator[Admin]:
+    """Leaves the broker without topics."""
+    async with Admin(broker.bootstrap) as client:
+        yield client
+        for name in await client.list_topics():
+            await client.delete_topic(name)
+
+
+async def write(broker: RunningBroker, topic: str, *times_ms: int, size: int = 1) -> None:
+    async with Producer(broker.bootstrap) as producer:
+        for number, time_ms in enumerate(times_ms):
+            partitions = await producer.partitions(topic)
+            value, partition = random.randbytes(size), number % len(partitions)
+            await producer.send(topic, value, partition=partition, timestamp_ms=time_ms)
+
+
+async def test_internal_topics_that_want_three_brokers(tmp_path: Path) -> None:
+    keys = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"]
+    settings = {f"{key}.replication.factor": "3" for key in keys}
+    with RunningBroker(tmp_path, settings) as alone:
+        report = await examine(alone.bootstrap)
+    assert [each.subjects for each in report.findings] == [(key,) for key in settings]
+    assert "offsets.topic.replication.factor=1" in report.findings[0].remedy
+    assert report.summary.endswith("consumer groups wait for ever (and 2 more).")
+
+
+@pytest.mark.parametrize(
+    ("configs", "times", "code", "words"),
+    [
+        ({}, lambda now: [now + 40 * DAY_MS], "future-timestamps", "40 days in the future"),
+        ({}, lambda now: [now * 1000], "future-timestamps", "looks like microseconds"),
+        ({}, lambda now: [now - 30 * DAY_MS], "expired-timestamps", "30 days old"),
+        ({}, lambda now: [now // 1000], "expired-timestamps", "looks like seconds"),
+        (
+            {"retention.ms": HOUR_MS},
+            lambda now: [now - DAY_MS, now],
+            "open-segment-stays",
+            "segment.ms",
+        ),
+        ({"retention.ms": -1}, lambda now: [now - 30 * DAY_MS, now * 1000], None, ""),
+        ({"cleanup.policy": "delete"}, lambda now: [now - 10 * DAY_MS, now], None, ""),
+    ],
+)
+async def test_times_that_defeat_retention(broker, admin, configs, times, code, words) -> None:
+    configs = configs | {"message.timestamp.after.max.ms": 2**63 - 1}
+    topic = f"events-{random.getrandbits(32)}"
+    await admin.create_topic(NewTopic(topic, 1, configs=configs))
+    await write(broker, topic, *times(now_ms()))
+    report = await examine_cluster(admin, timeout_s=30)
+    assert codes(report) == ([code] if code else [])
+    assert words in report.summary
+
+
+async def test_sizes_that_defeat_retention(broker: RunningBroker, admin: Admin) -> None:
+    ((directory),) = await admin.describe_log_dirs(broker.node_id)
+    await admin.create_topic(NewTopic("spread", 4, configs={"retention.bytes": 100_000}))
+    await write(broker, "spread", *[now_ms()] * 4, size=90_000)
+    report = await examine(broker.bootstrap)
+    assert not report.findings
+    assert "4 × 97.7 KiB" in found(report, "retention-bytes-per-partition").problem
+
+    await admin.create_topic(NewTopic("open", 1, configs={"retention.bytes": 100_000}))
+    await write(broker, "open", *[now_ms()] * 3, size=90_000)
+    half = {"retention.bytes": directory.total_bytes // 2}
+    await admin.create_topic(NewTopic("large", 3, configs=half))
+    report = await examine(broker.bootstrap)
+    assert {each.code: each.subjects for each in report.findings} == {
+        "retention-bytes-per-partition": ("large",),
+        "open-segment-stays": ("open",),
+    }
+
+
+async def test_records_that_are_gone(broker: RunningBroker, admin: Admin) -> None:
+    await admin.create_topic(NewTopic("gone", 1))
+    await write(broker, "gone", now_ms())
+    await admin.delete_records({TopicPartition("gone", 0): -1})
+    report = await examine(broker.bootstrap)
+    assert not report.findings
+    assert found(report, "all-records-deleted").subjects == ("gone",)
+
+
+@pytest.mark.parametrize(
+    ("ahead_ms", "words"), [(-2 * HOUR_MS, "2 hours behind"), (30 * DAY_MS, "30 days ahead")]
+)
+async def test_clocks_that_differ(broker: RunningBroker, ahead_ms: int, words: str) -> None:
+    WALL_TIME_NS.set(lambda: time.time_ns() - ahead_ms * 1_000_000)  # in this task alone
+    report = await examine(broker.bootstrap)
+    assert codes(report) == ["clock"]
+    assert words in report.summary
+
+
+async def too_slow(bootstrap: str, topic: str) -> None:
+    """Needs more than its max.poll.interval.ms for each record."""
+    consumer = aiokafka.AIOKafkaConsumer(
+        topic,
+        bootstrap_servers=bootstrap,
+        group_id="slow",
+        auto_offset_reset="earliest",
+        enable_auto_commit=False,
+        max_poll_interval_ms=1000,
+        heartbeat_interval_ms=200,
+    )
+    async with consumer:
+        async for _ in consumer:
+            await asyncio.sleep(1.5)
+            with suppress(aiokafka.errors.KafkaError):
+                await consumer.commit()
+
+
+async def keep_reading(consumer: Consumer) -> None:
+    async for _ in consumer:
+        pass
+
+
+async def keep_writing(producer: Producer, topic: str) -> None:
+    while True:
+        async with producer.transaction():
+            producer.post(topic, b"new")
+            await asyncio.sleep(0.2)
+
+
+async def test_groups_that_stand_among_one_that_works(broker: RunningBroker, admin: Admin) -> None:
+    at = broker.bootstrap
+    for topic in ("old", "held", "busy"):
+        await admin.create_topic(NewTopic(topic, 1))
+    await write(broker, "old", *[now_ms() - HOUR_MS] * 50)
+    for group in ("stuck $(x)", "idle"):
+        await admin.alter_group_offsets(group, {TopicPartition("old", 0): 1})
+    async with AsyncExitStack() as stack:
+
+        def spawn(work) -> None:
+            task = asyncio.create_task(work)
+            stack.push_async_callback(asyncio.wait, [task])
+            stack.callback(task.cancel)
+
+        enter, committed = stack.enter_async_context, {"isolation_level": "read_committed"}
+        await enter(Consumer(at, "old", group="stuck $(x)"))
+        forgetful = await enter(
+            Producer(at, transactional_id="forgetful", transaction_timeout_ms=600_000)
+        )
+        await forgetful.begin_transaction()
+        await forgetful.send_many("held", [b"open"] * 5)
+        for topic in ("held", "busy"):
+            consumer = Consumer(
+                at, topic, group=topic, start="earliest", auto_commit_ms=200, **committed
+            )
+            spawn(keep_reading(await enter(consumer)))
+        spawn(keep_writing(await enter(Producer(at, transactional_id="busy")), "busy"))
+        spawn(too_slow(at, "old"))
+
+        async def consult() -> Report:
+            return await examine(at, watch_s=WATCH_S)
+
+        report = await until_found(consult, "open-transaction", "rebalancing", "group-stands")
+    assert len(report.findings) == 3
+    assert "forgetful holds back consumers with read_committed (group held)" in report.summary
+    assert found(report, "rebalancing").subjects == ("slow",)
+    assert "max.poll.interval.ms" in found(report, "rebalancing").remedy
+    assert "`minikafka groups describe 'stuck $(x)'`" in found(report, "group-stands").remedy
+    assert "idle" in found(report, "no-members").subjects
