@@ -74,6 +74,8 @@ SERVED: dict[ApiKey, str] = {
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: "minikafka.api.admin.topic_partitions",
     ApiKey.ADD_RAFT_VOTER: "minikafka.api.admin.quorum",
     ApiKey.REMOVE_RAFT_VOTER: "minikafka.api.admin.quorum",
+    ApiKey.SHARE_FETCH: "minikafka.api.share.fetch",
+    ApiKey.SHARE_ACKNOWLEDGE: "minikafka.api.share.fetch",
     ApiKey.INITIALIZE_SHARE_GROUP_STATE: "minikafka.api.share.state",
     ApiKey.READ_SHARE_GROUP_STATE: "minikafka.api.share.state",
     ApiKey.WRITE_SHARE_GROUP_STATE: "minikafka.api.share.state",

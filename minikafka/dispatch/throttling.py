@@ -152,6 +152,13 @@ class MeteredContext(RequestContext):
         rate.record(size_bytes, now_ms)
         return True
 
+    def charge_fetched(self, size_bytes: int) -> None:
+        """Charge records that are sent in any case, for they are acquired; throttle afterwards."""
+        if size_bytes and (found := self.meter(self._throttler.fetched)) is not None:
+            (rate, limit), now_ms = found, self.now_ms()
+            rate.record(size_bytes, now_ms)
+            self._throttler.mute(self.exchange.connection, rate.throttle_time_ms(limit, now_ms))
+
     def send_response(self, response: Any) -> None:
         """The throttle time that the controller has named mutes the connection, too."""
         named_ms = getattr(response, "throttle_time_ms", None)

@@ -1,6 +1,7 @@
 """A client's connection as others see it: its own parts, and whoever serves its requests."""
 
 import logging
+from collections.abc import Callable
 from typing import Protocol
 
 from minikafka.network.mute_state import MUTED
@@ -36,6 +37,10 @@ class ClientConnection(Protocol):
 
     def abort(self, reason: str, level: int = logging.INFO) -> None:
         """Close now: what the transport has not sent is lost."""
+        ...
+
+    def when_lost(self, callback: Callable[[], None]) -> None:
+        """Have `callback` called when the connection is gone, whoever has closed it."""
         ...
 
     def mute(self, reason: int = MUTED) -> None:

@@ -53,6 +53,7 @@ class Connection(asyncio.BufferedProtocol):
     """
 
     __slots__ = (
+        "_on_lost",
         "_server",
         "_transport",
         "buffer_updated",
@@ -82,6 +83,7 @@ class Connection(asyncio.BufferedProtocol):
         self.principal = ANONYMOUS
         self.quiet_since = 0.0
         self._server = server
+        self._on_lost: tuple[Callable[[], None], ...] = ()
         self.mute_state = MuteState()
         self.sender = ResponseSender(self, self.mute_state, server.limits.send_path)
         self.responses = ResponseQueue(self, self.mute_state, self.sender)
@@ -119,6 +121,9 @@ class Connection(asyncio.BufferedProtocol):
         self._server.forget(self)
         self.sender.close()
         self.responses.lose_all()
+        on_lost, self._on_lost = self._on_lost, ()
+        for callback in on_lost:
+            callback()
         # The parts know their connection. Without them it is gone with its last request, and need
         # not wait for the garbage collector.
         del self.get_buffer, self.buffer_updated, self.receiver, self.responses, self.sender
@@ -162,6 +167,10 @@ class Connection(asyncio.BufferedProtocol):
     def closed(self) -> bool:
         """Whether the connection is closed or about to be."""
         return self.mute_state.reasons & CLOSED != 0
+
+    def when_lost(self, callback: Callable[[], None]) -> None:
+        """Have `callback` called when the connection is gone, whoever has closed it."""
+        self._on_lost += (callback,)
 
     def was_active(self) -> bool:
         """Whether the peer has sent or taken anything since the last call."""

@@ -11,10 +11,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
+from typing import Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.replication.delayed_operation import DelayedOperation
-from minikafka.replication.fetched_partitions import FetchedPartitions, PartitionFetch
 from minikafka.replication.partition import Partition
 
 logger = logging.getLogger("minikafka.replicas")
@@ -54,14 +54,14 @@ class Purgatory:
 
     def changed(self, partition: Partition) -> None:
         """Leadership or log start of `partition` moved: whoever waits for it must know."""
-        self._wake(partition.replica_watchers)
+        self.wake(partition.replica_watchers)
         self.deleted(partition)
         self.committed(partition)
 
     def appended(self, partition: Partition) -> None:
         """`partition` has new records: for its followers, and for others if they count already."""
         if partition.replica_watchers:
-            self._wake(partition.replica_watchers)
+            self.wake(partition.replica_watchers)
         elif not partition.watchers and not partition.waiting_produces:
             return
         if partition.high_watermark == partition.log.log_end_offset:
@@ -75,7 +75,7 @@ class Purgatory:
         for partitions, fetch in partition.replica_watchers.items():
             partitions.changed(fetch)
         if partition.watchers:
-            self._wake(partition.watchers)
+            self.wake(partition.watchers)
         for operation in partition.waiting_produces:
             self._try_soon(operation)
 
@@ -84,7 +84,8 @@ class Purgatory:
         for operation in partition.waiting_deletions:
             self._try_soon(operation)
 
-    def _wake(self, watchers: Mapping[FetchedPartitions, PartitionFetch]) -> None:
+    def wake(self, watchers: Mapping[Any, Any]) -> None:
+        """Tell each watcher that its entry has `changed`, and try what it has `waiting`."""
         for partitions, fetch in watchers.items():
             partitions.changed(fetch)
             if partitions.waiting is not None:

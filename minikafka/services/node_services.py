@@ -148,6 +148,7 @@ class BrokerServices(NodeServices):
         from minikafka.services.share.managers import ShareManagers
 
         return ShareManagers(
+            self.settings,
             self._parts,
             self.share_coordinators,
             self.channels,

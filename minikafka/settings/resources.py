@@ -84,6 +84,15 @@ def offset_reset_reason(word: str) -> str | None:
     return "must be earliest, latest or by_duration:PnDTnHnMn.nS"
 
 
+def offset_reset_duration_ms(word: str) -> int:
+    """How far back `by_duration:…` reaches."""
+    match = _DURATION.fullmatch(word)
+    assert match is not None, "it was checked when it was set"
+    units_ms = {1: 86_400_000, 3: 3_600_000, 4: 60_000, 5: 1000}
+    total_ms = sum(float(match[n][:-1]) * unit_ms for n, unit_ms in units_ms.items() if match[n])
+    return int(min(total_ms, 2**63))
+
+
 @cache
 def group_settings() -> dict[str, Setting[Any]]:
     """Key → declaration of a group's configs; `synonyms` names the broker key of the default."""

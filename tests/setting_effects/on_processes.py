@@ -14,6 +14,7 @@ from setting_effects import (
     logs,
     replicas,
     share_coordinator,
+    share_leader,
     topic_defaults,
 )
 from setting_effects.probe import Trial, probes_of
@@ -31,6 +32,7 @@ CLUSTERS = {
         coordinators.committed_offsets,
         coordinators.transactions_time_out_and_expire,
         share_coordinator.share_state_log,
+        share_leader.share_partitions,
     ],
     "logs": [
         logs.requests_about_topics,

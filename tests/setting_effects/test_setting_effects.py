@@ -20,13 +20,16 @@ from setting_effects import (
     logs,
     replicas,
     share_coordinator,
+    share_leader,
     topic_defaults,
     tuning,
 )
 from setting_effects.on_processes import ALTERED_CLUSTERS, CLUSTERS, SIMULATED_ONLY
 from setting_effects.probe import Trial, probes_of
 
-PROBES = probes_of(connections, coordinators, logs, replicas, share_coordinator, topic_defaults)
+PROBES = probes_of(
+    connections, coordinators, logs, replicas, share_coordinator, share_leader, topic_defaults
+)
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {

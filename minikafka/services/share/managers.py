@@ -2,24 +2,31 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
+from minikafka.services.share.led_partition import LeaderParts
+from minikafka.services.share.partition_manager import SharePartitionManager
 from minikafka.services.share.persister import Persister
+from minikafka.settings.group_configs import GroupConfigs
 
 if TYPE_CHECKING:
     from random import Random
 
     from minikafka.coordinators.runtime.interfaces import BrokerParts
     from minikafka.coordinators.share_service import ShareCoordinators
+    from minikafka.replication.purgatory import Purgatory
+    from minikafka.replication.replica_manager import ReplicaManager
     from minikafka.services.auto_creation import AutoTopicCreationManager
     from minikafka.services.broker_channels import BrokerChannels
+    from minikafka.settings.broker import BrokerSettings
 
 
 class ShareManagers:
-    """Owns the `persister`."""
+    """Owns the `persister`, and the share sessions and share `partitions` of the leader."""
 
     def __init__(
         self,
+        settings: BrokerSettings,
         broker: BrokerParts,
         coordinators: ShareCoordinators,
         channels: BrokerChannels,
@@ -27,3 +34,16 @@ class ShareManagers:
         random: Random,
     ) -> None:
         self.persister = Persister(broker, coordinators, channels, auto_creation, random)
+        parts = LeaderParts(
+            replicas=cast("ReplicaManager", broker.replicas),
+            purgatory=cast("Purgatory", broker.purgatory),
+            persister=self.persister,
+            configs=GroupConfigs(settings, broker.image),
+            loop=broker.loop,
+            age_clock=broker.age_clock,
+            wall_clock=broker.wall_clock,
+            led={},
+        )
+        self.partitions = SharePartitionManager(
+            parts, broker.image, settings.group_share_max_share_sessions
+        )

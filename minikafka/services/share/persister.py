@@ -132,6 +132,9 @@ class Persister:
         self._send(_Call(api_key, key, data, done, self._loop.time() + _RETRY_FOR_S))
 
     def _send(self, call: _Call) -> None:
+        if not self._coordinators.is_open:  # The broker stops.
+            self._take_result(call, None)
+            return
         topic = self._coordinators.topic
         index = self._coordinators.partition_for(call.key.coordinator_key)
         if index is None:
@@ -163,15 +166,9 @@ class Persister:
             and self._coordinators.is_open
         ):
             call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
-            self._loop.call_later(call.backoff.next_delay_s(), self._retry, call, result)
+            self._loop.call_later(call.backoff.next_delay_s(), self._send, call)
         else:
             call.done(result)
-
-    def _retry(self, call: _Call, last_result: Any) -> None:
-        if self._coordinators.is_open:
-            self._send(call)
-        else:
-            call.done(last_result)
 
     def _may_pass(self, key: SharePartitionKey, code: int) -> bool:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.

@@ -80,7 +80,6 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2,
         at_most=10,
-        acted_upon=False,
         doc="How often a record is offered before it is given up.",
     )
     group_share_min_delivery_count_limit = setting(
@@ -105,7 +104,6 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=100,
         at_most=10000,
-        acted_upon=False,
         doc="Records of a partition that may be handed out at a time.",
     )
     group_share_min_partition_max_record_locks = setting(
@@ -130,7 +128,6 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1000,
         at_most=3600000,
-        acted_upon=False,
         doc="How long a record is handed out before another member may have it.",
     )
     group_share_min_record_lock_duration_ms = setting(
@@ -154,7 +151,6 @@ class ShareGroupSettings(Declared):
         2000,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="Share sessions that this broker keeps at a time.",
     )
     group_share_max_size = setting(

@@ -24,6 +24,7 @@ from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHe
 from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
+from minikafka.protocol.messages.share_fetch import ShareFetchRequest
 from minikafka.protocol.schema import fields_of
 from minikafka.records.builder import build_batch
 from minikafka.security.authorizer.rights import Right
@@ -183,6 +184,17 @@ CASES = {
         case(Right.DESCRIBE_TOPIC, member_id=None),
         case(Right.DESCRIBE_TOPIC, version=1),
     ],
+    ApiKey.SHARE_FETCH: [
+        case(
+            Right.READ_TOPIC,
+            acknowledgement_batches=[],
+            forgotten_topics_data=[],
+            share_session_epoch=0,
+            share_acquire_mode=0,
+            is_renew_ack=False,
+        )
+    ],
+    ApiKey.SHARE_ACKNOWLEDGE: [case(Right.READ_TOPIC, share_session_epoch=-1)],
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: [
         case(Right.DESCRIBE_TOPIC),
         case(Right.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),
@@ -259,6 +271,8 @@ async def test_each_stated_right_is_enforced(stage, key, at_controller):
         version = each.version or APIS[key, at_controller].max_version
         request = request_of(key, version)
         name_everything(request, version, topic_id, each.fields)
+        if key is ApiKey.SHARE_ACKNOWLEDGE:  # which needs a session
+            await alice.ask(ShareFetchRequest(group_id="r", member_id="r"), version)
         await stage.grant(*denials)
         answer = await alice.ask(request, version)
         await stage.revoke(*denials)

@@ -80,6 +80,9 @@ class ClientConnection:
         self.peer = ("192.0.2.7", 50000)
         self.principal = ANONYMOUS
 
+    def when_lost(self, callback: Any) -> None:
+        """Nobody closes this one."""
+
 
 def _bytes_of(part: Any) -> bytes:
     if not isinstance(part, FileRegion):

@@ -26,6 +26,9 @@ THROUGH_OTHERS = {
     "log.dir",  # log.dirs
     "metadata.log.segment.bytes",  # TopicSettings.for_metadata_log
     "metadata.log.segment.ms",
+    "group.share.record.lock.duration.ms",  # DeliveryConfig
+    "group.share.delivery.count.limit",
+    "group.share.partition.max.record.locks",
     "minikafka.uvloop.enable",
     "minikafka.log.level",
 }

@@ -1,0 +1,77 @@
+"""A share group of four workers empties a topic: Apache Kafka's own load, with its defaults."""
+
+import subprocess
+from itertools import count
+
+from harness import apache
+from harness.broker import RunningBroker
+from harness.peer import Topic, batch_of
+
+from bench.scenario import Figure, Figures, Scenario, measured
+from bench.storage.traffic import connect, create, produce_when_ready
+from minikafka.metadata.image import GROUP_RESOURCE
+from minikafka.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+
+WORKERS = PARTITIONS = 4
+BATCH_RECORDS = 150
+"""Of 100 B: what fits a producer's default batch."""
+RECORDS = PARTITIONS * BATCH_RECORDS * 2500
+_TOOL = "org.apache.kafka.tools.ShareConsumerPerformance"
+_TIMEOUT_S = 600
+
+
+class Queue(Scenario):
+    """Each round is a new group, from its first heartbeat to its last acknowledgement."""
+
+    name = "queue"
+    figures = (
+        Figure("cpu_s", "broker CPU, a queue of four workers", "s per million records", 0.5),
+        Figure("per_s", "throughput", "records/s", more_is_better=True),
+    )
+    # Workers would get their partitions only after five seconds.
+    settings = (
+        ("group.share.min.heartbeat.interval.ms", "500"),
+        ("group.share.heartbeat.interval.ms", "500"),
+    )
+
+    def __init__(self) -> None:
+        self._numbers = count()
+
+    def prepare(self, broker: RunningBroker) -> None:
+        apache.install()
+        batch = batch_of(*[b"x" * 100] * BATCH_RECORDS)
+        with connect(broker) as peer:
+            create(peer, self.name, PARTITIONS)
+            topic = Topic(peer, self.name)
+            for number in range(RECORDS // BATCH_RECORDS):
+                produce_when_ready(topic, number % PARTITIONS, batch)
+
+    def run(self, broker: RunningBroker) -> Figures:
+        group = f"workers-{next(self._numbers)}"
+        earliest = AlterableConfig(name="share.auto.offset.reset", value="earliest")
+        resource = AlterConfigsResource(
+            resource_type=GROUP_RESOURCE, resource_name=group, configs=[earliest]
+        )
+        with connect(broker) as peer:
+            (answer,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
+            assert not answer.error_code, answer
+        arguments = [
+            *("--bootstrap-server", broker.bootstrap, "--topic", self.name, "--group", group),
+            *("--threads", str(WORKERS), "--num-records", str(RECORDS), "--timeout", "60000"),
+        ]
+        command = apache.command(_TOOL, arguments, ["-Xmx512m"])
+        with measured(broker) as watch:
+            done = subprocess.run(
+                command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S
+            )
+        *_, per_s, consumed, _ = done.stdout.strip().splitlines()[-1].split(", ")
+        assert int(consumed) >= RECORDS, done.stdout
+        return {"cpu_s": watch.broker.total_s / int(consumed) * 1e6, "per_s": float(per_s)}
+
+    def finish(self, broker: RunningBroker) -> None:
+        with connect(broker) as peer:
+            peer.delete_topic(self.name)

@@ -1,0 +1,58 @@
+"""What a member says about the records that it holds, in ShareFetch or ShareAcknowledge."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from itertools import groupby
+from typing import TYPE_CHECKING, Protocol
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+
+class AcknowledgeType(IntEnum):
+    """A gap is an acquired offset without a record; to renew (KIP-1222) is to ask for more time."""
+
+    GAP = 0
+    ACCEPT = 1
+    RELEASE = 2
+    REJECT = 3
+    RENEW = 4
+
+
+class AcknowledgementBatch(Protocol):
+    """Offsets, both ends included, with one type for all or one for each."""
+
+    first_offset: int
+    last_offset: int
+    acknowledge_types: list[int]
+
+
+def validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:
+    """Raises KafkaError 42 unless they ascend and have types that fit; `may_renew` is the flag."""
+    highest_type = AcknowledgeType.RENEW if may_renew else AcknowledgeType.REJECT
+    previous = -1
+    for batch in batches:
+        first, last, types = batch.first_offset, batch.last_offset, batch.acknowledge_types
+        if (
+            not previous < first <= last
+            or len(types) not in (1, last - first + 1)
+            or min(types) < 0
+            or max(types) > highest_type
+        ):
+            raise KafkaError(ErrorCode.INVALID_REQUEST)
+        previous = last
+
+
+def runs(batch: AcknowledgementBatch, start_offset: int) -> Iterator[tuple[int, int, int]]:
+    """(first offset, last offset, type) of neighbours with one type, from `start_offset` on."""
+    first, types = max(batch.first_offset, start_offset), batch.acknowledge_types
+    if len(types) == 1:
+        yield first, batch.last_offset, types[0]
+        return
+    for kind, run in groupby(types[first - batch.first_offset :]):
+        size = len(list(run))
+        yield first, first + size - 1, kind
+        first += size

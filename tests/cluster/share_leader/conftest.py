@@ -1,0 +1,13 @@
+from collections.abc import Iterator
+
+import pytest
+from harness import consumer_scenario, share_worker
+from harness.broker import RunningBroker
+
+
+@pytest.fixture(scope="module")
+def scenario_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
+    """Started only when the scenarios run against Apache Kafka."""
+    settings = consumer_scenario.SETTINGS | share_worker.SETTINGS
+    with RunningBroker(tmp_path_factory.mktemp("queues"), settings) as running:
+        yield running

@@ -1,0 +1,227 @@
+"""What the leader of a partition does for a share group, as Apache Kafka does it too."""
+
+import asyncio
+
+from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario, settled
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import read_share_group_state as read
+from minikafka.protocol.messages import write_share_group_state as write
+from minikafka.protocol.messages.share_fetch import ForgottenTopic
+from minikafka_client import NewTopic, Producer
+
+RECORD_LIMIT = {"share_acquire_mode": 1}
+
+
+async def store(queue, start_offset, *batches, **fields):
+    """Write as a former leader; the error code."""
+    names = ("first_offset", "last_offset", "delivery_state", "delivery_count")
+    data = write.PartitionData(
+        start_offset=start_offset,
+        state_batches=[write.StateBatch(**dict(zip(names, b, strict=True))) for b in batches],
+        **{"state_epoch": 1} | fields,
+    )
+    return (await queue.ask_coordinator(ApiKey.WRITE_SHARE_GROUP_STATE, data)).error_code
+
+
+@queue_scenario()
+async def test_a_worker_gets_whole_batches_or_exactly_its_limit(queue, world):
+    await queue.create()
+    await queue.put(5, 5, 5, 5, 5)
+    one, other = await queue.worker(), await queue.worker()
+    assert await one.take(max_records=7, batch_size=3) == [(0, 9, 1)]
+    assert (one.carried, len(one.partitions[0].acquired_records)) == ([0, 5], 2)
+    assert await one.take(max_records=2, **RECORD_LIMIT) == [(10, 11, 1)]
+    assert (await other.take(max_records=1), other.carried) == ([(12, 14, 1)], [10])
+    assert await one.acknowledge((6, 7, RELEASE)) == 0
+    assert await other.take(max_records=3, **RECORD_LIMIT) == [(6, 7, 2), (15, 15, 1)]
+    assert other.carried == [5, 10, 15]
+    assert await one.take(max_bytes=1) == [(16, 19, 1)]
+
+
+@queue_scenario()
+async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(queue, world):
+    await queue.create()
+    await queue.put(5, 5)
+    one, other = await queue.worker(), await queue.worker()
+    assert (await one.take(max_records=5), await other.take()) == ([(0, 4, 1)], [(5, 9, 1)])
+    assert await one.acknowledge((0, 1, RELEASE), (4, 5, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
+    for senseless in ((1, 0, ACCEPT), (0, 2, [1, 1]), (0, 0, 5), (0, 0, RENEW), (10, 10, ACCEPT)):
+        assert await one.acknowledge(senseless) == ErrorCode.INVALID_REQUEST
+    assert await other.fetch() == []
+    assert await one.acknowledge((0, 4, [ACCEPT, RELEASE, REJECT, GAP, ACCEPT])) == 0
+    assert (await other.take(), await queue.finished()) == ([(1, 1, 2)], 4)
+
+
+@queue_scenario()
+async def test_a_session_counts_requests_and_ends_with_its_connection(queue, world):
+    await queue.create()
+    await queue.put(3)
+    one, other = await queue.worker(), await queue.worker()
+    assert await one.acknowledge(share_session_epoch=1) == ErrorCode.SHARE_SESSION_NOT_FOUND
+    assert await one.take() == [(0, 2, 1)]
+    for wrong in (0, one.epoch + 1):
+        error = await one.acknowledge((0, 0, RELEASE), share_session_epoch=wrong)
+        assert error == ErrorCode.INVALID_SHARE_SESSION_EPOCH
+    before, one.channel = one.channel, (await queue.worker()).channel
+    assert await one.fetch(share_session_epoch=0) == []
+    before.close()
+    assert await other.fetch() == []
+    one.channel.close()
+    assert await other.take() == [(0, 2, 2)]
+
+
+@queue_scenario()
+async def test_the_lock_of_one_record_is_renewed_and_that_of_the_other_ends(queue, world):
+    await queue.create(record_lock_duration_ms=3000)
+    await queue.put(2)
+    one, other = await queue.worker(), await queue.worker()
+    assert await one.take() == [(0, 1, 1)]
+    await asyncio.sleep(1.5)
+    assert await one.acknowledge((0, 0, RENEW), is_renew_ack=True) == 0
+    assert await other.fetch(max_wait_ms=20_000) == [(1, 1, 2)]
+    assert await one.acknowledge((1, 1, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
+    assert await one.acknowledge((0, 0, ACCEPT)) == 0
+
+
+@queue_scenario()
+async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
+    await queue.create()
+    await queue.put(16)
+    worker, with_poison, done = await queue.worker(), [], []
+    while await queue.finished() < 16:
+        ((first, last, _),) = await worker.take()
+        if first <= 9 <= last:
+            with_poison.append(last - first + 1)
+        else:
+            done += range(first, last + 1)
+        await worker.acknowledge((first, last, RELEASE if first <= 9 <= last else ACCEPT))
+    assert (with_poison, done) == ([16, 16, 16, 8, 1], [*range(9), *range(10, 16)])
+
+
+@queue_scenario()
+async def test_only_a_worker_that_reads_uncommitted_gets_aborted_records(queue, world):
+    await queue.create(isolation_level="read_committed")
+    async with Producer(world.bootstrap, transactional_id=world.name) as producer:
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            await producer.begin_transaction()
+            await producer.send_many(world.name, [b"a", b"b"], partition=0)
+            await end()
+    worker, offsets = await queue.worker(), []
+    while 5 not in offsets:
+        offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
+    assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
+    assert await queue.finished() == 2
+
+
+@queue_scenario()
+async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
+    """KAFKA-19227: such a fetch waited for its whole time."""
+    await queue.create(partition_max_record_locks=100)
+    await queue.put(60, 60, 60)
+    worker = await queue.worker()
+    assert (await worker.take(), await worker.fetch()) == ([(0, 119, 1)], [])
+    assert await worker.fetch((1, 119, ACCEPT)) == []
+    async with asyncio.timeout(20):
+        assert await worker.fetch((0, 0, ACCEPT), max_wait_ms=50_000) == [(120, 179, 1)]
+
+
+@queue_scenario()
+async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
+    """KAFKA-18494: records that were only held lie as gaps between those that are stored."""
+    await queue.create()
+    await queue.put(10, 10)
+    assert await store(queue, 2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
+    worker = await queue.worker()
+    assert await worker.take() == [(2, 4, 1), (8, 11, 1), (12, 13, 3), (16, 19, 1)]
+
+
+@queue_scenario()
+async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world):
+    """KAFKA-17210: it filled the window for ever. And a fetch of no partition got no answer."""
+    await queue.create(partition_max_record_locks=100)
+    await queue.put(150, 5)
+    assert await store(queue, 0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
+    worker = await queue.worker()
+    assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], 0)
+    assert await worker.take() == [(150, 154, 1)]
+
+
+@queue_scenario()
+async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(queue, world):
+    """KAFKA-19476."""
+    await queue.create(record_lock_duration_ms=1000)
+    await queue.put(5, 5)
+    worker = await queue.worker()
+    assert await worker.take(max_records=5) == [(0, 4, 1)]
+    await world.admin.delete_records({world.first: 5})
+    await asyncio.sleep(1.5)
+    assert await worker.take() == [(5, 9, 1)]
+    assert (await worker.acknowledge((5, 9, ACCEPT)), await queue.finished()) == (0, 10)
+
+
+@queue_scenario()
+async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
+    """KAFKA-19476, too: the record came once more."""
+    await queue.create(record_lock_duration_ms=1000, delivery_count_limit=2)
+    await queue.put(1)
+    worker = await queue.worker()
+    assert (await worker.take(), await worker.take()) == ([(0, 0, 1)], [(0, 0, 2)])
+    await settled(queue.finished, lambda count: count == 1)
+    assert await worker.fetch() == []
+
+
+@queue_scenario()
+async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world):
+    """KAFKA-19018."""
+    await queue.create(NewTopic(world.name, 2))
+    worker = await queue.worker()
+    await worker.fetch(partitions=(0, 1), max_wait_ms=1500)
+    for partition in (0, 1):
+        await queue.put(2, 2, 2, partition=partition)
+    served = []
+    for _ in range(4):
+        await worker.take(topics=[], max_records=1, **RECORD_LIMIT)
+        served += [each.partition_index for each in worker.partitions if each.acquired_records]
+    assert sorted(served) == [0, 0, 1, 1]
+    forgotten = [ForgottenTopic(topic_id=queue.topic_id, partitions=[0, 1])]
+    assert await worker.fetch(topics=[], forgotten_topics_data=forgotten) == []
+
+
+@queue_scenario()
+async def test_a_fetch_below_its_min_bytes_acquires_when_its_time_is_up(queue, world):
+    await queue.create()
+    worker, loop = await queue.worker(), asyncio.get_running_loop()
+    await worker.fetch(max_wait_ms=1000)
+    await queue.put(1)
+    began = loop.time()
+    assert await worker.fetch(min_bytes=10_000, max_wait_ms=1000) == [(0, 0, 1)]
+    assert loop.time() - began > 0.9
+
+
+@queue_scenario()
+async def test_the_coordinator_fences_and_merges(queue, world):
+    async def stored(leader_epoch=3):
+        data = read.PartitionData(leader_epoch=leader_epoch)
+        found = await queue.ask_coordinator(ApiKey.READ_SHARE_GROUP_STATE, data)
+        batches = [(b.first_offset, b.last_offset, b.delivery_state) for b in found.state_batches]
+        return found.error_code or (found.start_offset, batches)
+
+    await queue.create(start_offset=10)
+    assert (await stored(), await stored(2)) == ((10, []), ErrorCode.FENCED_LEADER_EPOCH)
+    assert await store(queue, 11, leader_epoch=2) == ErrorCode.FENCED_LEADER_EPOCH
+    assert await store(queue, 11, leader_epoch=3, state_epoch=0) == ErrorCode.FENCED_STATE_EPOCH
+    await store(queue, 12, (10, 20, 0, 1), leader_epoch=3)
+    await store(queue, -1, (14, 15, 2, 1), leader_epoch=3)
+    assert await stored() == (12, [(12, 13, 0), (14, 15, 2), (16, 20, 0)])
+    await queue.initialize(2, state_epoch=2)
+    assert await stored() == (2, [])
+
+
+@queue_scenario()
+async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
+    await queue.create()
+    assert await store(queue, 12, delivery_complete_count=0) == 0
+    assert await store(queue, 5, (7, 8, 2, 1), delivery_complete_count=2) == 0
+    assert await queue.finished() == 12

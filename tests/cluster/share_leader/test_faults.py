@@ -1,0 +1,278 @@
+"""Share partitions while workers, brokers and offsets go and come; and where Apache Kafka 4.3 has
+faults that are not copied. In virtual time.
+"""
+
+import asyncio
+from uuid import UUID
+
+from harness.share_worker import ACCEPT, RELEASE, queue_scenario, settled
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.share_fetch import FetchPartition, FetchTopic
+from minikafka_client import NewTopic, TopicPartition
+
+REPLICATED = {
+    "share.coordinator.state.topic.replication.factor": "3",
+    "share.coordinator.state.topic.min.isr": "2",
+}
+STATE = TopicPartition("__share_group_state", 0)
+
+
+def services_of(node):
+    return node.broker._server._services
+
+
+def now():
+    return asyncio.get_running_loop().time()
+
+
+async def restart(node):
+    node.crash(power=False)
+    node.start()
+    await asyncio.sleep(20)
+
+
+@queue_scenario(simulated="1")
+async def test_where_a_queue_begins_is_stored_with_the_first_fetch(queue, world):
+    await queue.create(start_offset=-1)
+    await queue.put(3)
+    assert await (await queue.worker()).fetch() == []
+    await queue.put(2)
+    await restart(world.nodes[0])
+    assert await (await queue.worker()).take() == [(3, 4, 1)]
+
+
+@queue_scenario(simulated="1")
+async def test_a_duration_in_which_nothing_was_written_begins_at_the_end(queue, world):
+    await queue.create(start_offset=-1, auto_offset_reset="by_duration:PT1M0.5S")
+    await queue.put(3)
+    await asyncio.sleep(61)
+    worker = await queue.worker()
+    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], 0)
+    await queue.put(1)
+    assert await worker.take() == [(3, 3, 1)]
+
+
+@queue_scenario(simulated="1")
+async def test_altered_offsets_act_although_a_former_worker_is_connected(queue, world):
+    await queue.create()
+    await queue.put(5)
+    former = await queue.worker()
+    await former.take()
+    await former.acknowledge((0, 4, ACCEPT))
+    await queue.initialize(2, state_epoch=1)
+    assert await (await queue.worker()).fetch() == [(2, 4, 1)]
+    await queue.initialize(4, state_epoch=2)
+    await asyncio.sleep(6)
+    assert await former.fetch() == [(4, 4, 1)]
+
+
+@queue_scenario(simulated="1")
+async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, world):
+    await queue.create(record_lock_duration_ms=1000)
+    await queue.put(5)
+    former = await queue.worker()
+    await former.take()
+    await former.acknowledge((0, 3, ACCEPT))
+    await queue.initialize(0, state_epoch=1)
+    await asyncio.sleep(2)
+    assert await queue.finished() == 0
+
+
+@queue_scenario(simulated="1")
+async def test_a_release_wakes_a_worker_that_waits_and_none_that_has_hung_up(queue, world):
+    await queue.create()
+    await queue.put(1)
+    holder, gone, waiting = [await queue.worker() for _ in range(3)]
+    await holder.take()
+    fetches = [asyncio.create_task(w.fetch(max_wait_ms=20_000)) for w in (waiting, gone)]
+    await asyncio.sleep(1)
+    fetches[1].cancel()
+    gone.channel.close()
+    await asyncio.sleep(1)
+    async with asyncio.timeout(1):
+        await holder.acknowledge((0, 0, RELEASE))
+        assert await fetches[0] == [(0, 0, 2)]
+
+
+@queue_scenario(simulated="1")
+async def test_workers_that_wait_take_turns(queue, world):
+    async def work(worker):
+        while True:
+            if await worker.fetch(max_wait_ms=20_000):
+                served.append(worker.member_id)
+
+    await queue.create()
+    served = []
+    tasks = [asyncio.create_task(work(await queue.worker())) for _ in range(3)]
+    for _ in range(6):
+        await asyncio.sleep(0.5)
+        await queue.put(1)
+    await asyncio.sleep(0.5)
+    for task in tasks:
+        task.cancel()
+    assert (len(set(served)), served[:3]) == (3, served[3:])
+
+
+@queue_scenario(simulated="1")
+async def test_deleted_records_neither_come_nor_count(queue, world):
+    await queue.create()
+    await queue.put(10)
+    await world.admin.delete_records({world.first: 4})
+    assert await (await queue.worker()).fetch() == [(4, 9, 1)]
+    assert await queue.finished() == 4
+
+
+@queue_scenario(simulated="1")
+async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, world):
+    await queue.create()
+    await queue.put(1)
+    await world.admin.create_partitions(world.name, 2)
+    worker = await queue.worker()
+    await worker.fetch(partitions=(1,))  # without a state
+    assert worker.partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    many = [FetchPartition(partition_index=index) for index in range(1500)]
+    await worker.fetch(topics=[FetchTopic(topic_id=UUID(int=7), partitions=many)])
+    assert [each.error_code for each in worker.partitions].count(100) == 1500
+    assert await worker.fetch(batch_size=0) == [(0, 0, 1)]
+    assert len(worker.partitions) == 1 + 1000
+    await worker.fetch(share_acquire_mode=2)
+    assert worker.response.error_code == ErrorCode.INVALID_REQUEST
+
+
+@queue_scenario(simulated="1")
+async def test_nothing_is_kept_for_workers_that_have_gone_or_topics_that_are_deleted(queue, world):
+    await queue.create()
+    await queue.put(1)
+    worker, services = await queue.worker(), services_of(world.nodes[0])
+    await worker.take()
+    worker.channel.close()
+    await asyncio.sleep(1)
+    manager = services.share.partitions
+    assert (manager.sessions.sessions, manager.led) == ({}, {})
+    assert services.replicas.partition(world.name, 0).watchers == {}
+    worker = await queue.worker()
+    assert await worker.take() == [(0, 0, 2)]
+    await world.admin.delete_topic(world.name)
+    await asyncio.sleep(1)
+    assert await worker.acknowledge((0, 0, ACCEPT)) == ErrorCode.UNKNOWN_TOPIC_ID
+    assert [each.shard.states for each in services.share_coordinators.contexts()] == [{}]
+    assert manager.led == {}
+
+
+@queue_scenario(simulated="1")
+async def test_locks_end_when_the_age_clock_jumps(queue, world):
+    await queue.create()
+    await queue.put(1)
+    worker, node = await queue.worker(), world.nodes[0]
+
+    def jump(by_ms):
+        node.loop.post(node.machine.process, services_of(node).age_clock.jump, by_ms)
+
+    await worker.take()
+    jump(20_000)
+    assert await worker.fetch() == []
+    jump(10_000)
+    assert await worker.fetch() == [(0, 0, 2)]
+
+
+@queue_scenario(simulated="1", settings={"quota.window.num": "3"})
+async def test_a_worker_over_its_quota_waits_and_loses_no_delivery(queue, world):
+    await queue.create()
+    await queue.put(*[500] * 8)  # 5 kB each
+    await world.admin.alter_client_quotas({"client-id": "worker"}, {"consumer_byte_rate": 2000})
+    await asyncio.sleep(1)
+    worker, began, said = await queue.worker(), now(), []
+    for first in range(0, 4000, 500):
+        assert await worker.fetch(*said) == [(first, first + 499, 1)]
+        said = [(first, first + 499, ACCEPT)]
+    assert now() - began > 8
+
+
+@queue_scenario(simulated="1")
+async def test_without_the_feature_nothing_is_served(queue, world):
+    await queue.create()
+    await world.admin.update_features({"share.version": 0}, downgrade=True)
+    await asyncio.sleep(1)
+    worker = await queue.worker()
+    await worker.fetch()
+    assert worker.response.error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
+@queue_scenario(
+    simulated="1",
+    settings={
+        "share.coordinator.snapshot.update.records.per.snapshot": "3",
+        "share.coordinator.state.topic.prune.interval.ms": "1000",
+    },
+)
+async def test_a_pruned_log_has_the_whole_state(queue, world):
+    await queue.create()
+    await queue.put(20)
+    worker = await queue.worker()
+    await worker.take()
+    for offset in range(1, 20, 2):
+        assert await worker.acknowledge((offset, offset, ACCEPT)) == 0
+    await asyncio.sleep(2)
+    assert (await world.admin.list_offsets({STATE: -2}))[STATE].offset == 8
+    await restart(world.nodes[0])
+    assert await (await queue.worker()).take() == [(n, n, 1) for n in range(0, 20, 2)]
+
+
+async def apart(queue, world):
+    """A queue of ten records, and the nodes: its leader, the coordinator, the third."""
+    coordinator = (await queue.coordinator()).node_id
+    others = [each for each in (1, 2, 3) if each != coordinator]
+    await queue.create(NewTopic(world.name, assignments={0: others}))
+    await queue.put(10)
+    nodes = [world.nodes[each - 1] for each in (others[0], coordinator, others[1])]
+    queue.bootstrap = nodes[2].address
+    return nodes
+
+
+@queue_scenario(simulated="3", settings=REPLICATED)
+async def test_a_new_leader_goes_on_and_the_old_one_names_it(queue, world):
+    await apart(queue, world)
+    worker = await queue.worker()
+    await worker.take()
+    assert await worker.acknowledge((0, 1, ACCEPT), (2, 2, RELEASE), (5, 6, ACCEPT)) == 0
+    assert await worker.take() == [(2, 2, 2)]
+    waiting = asyncio.create_task(worker.fetch(max_wait_ms=50_000))
+    (partition,) = (await world.admin.describe_topic(world.name)).partitions.values()
+    await world.admin.alter_partition_reassignments({world.first: partition.replicas[1:]})
+    async with asyncio.timeout(10):
+        await waiting
+    (answer,) = worker.partitions
+    assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert answer.current_leader.leader_id == partition.replicas[1]
+    assert [each.node_id for each in worker.response.node_endpoints] == [partition.replicas[1]]
+    assert await worker.acknowledge((3, 3, ACCEPT)) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    await asyncio.sleep(1)
+    assert await (await queue.worker()).take() == [(2, 2, 2), (3, 4, 1), (7, 9, 1)]
+
+
+@queue_scenario(simulated="3", settings=REPLICATED)
+async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
+    _, coordinator, _ = await apart(queue, world)
+    worker = await queue.worker()
+    await worker.take()
+    coordinator.crash(power=False)
+    assert await worker.acknowledge((0, 4, ACCEPT)) == 0
+    assert await queue.finished() == 5
+    assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+
+
+@queue_scenario(simulated="3")
+async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, world):
+    _, coordinator, _ = await apart(queue, world)
+    worker, other = await queue.worker(), await queue.worker()
+    await queue.configure(record_lock_duration_ms=60_000)
+    await worker.take()
+    coordinator.crash(power=False)
+    assert await worker.acknowledge((0, 4, ACCEPT)) == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    await queue.put(1)
+    assert await other.fetch() == []
+    coordinator.start()
+    assert await other.take() == [(10, 10, 1)]
+    await settled(queue.finished, lambda count: count == 5)
+    assert await worker.acknowledge((5, 9, ACCEPT)) == 0

@@ -1,0 +1,235 @@
+"""A queue and its workers over raw requests. The leader never asks who is a member, so they join no
+group: the queue's states are initialized at the share coordinator directly.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from itertools import count
+from typing import Any, TypeVar
+
+from harness.consumer_scenario import Body, World, scenario
+from minikafka.channel.channel import Channel
+from minikafka.channel.connector import open_channel
+from minikafka.coordinators.share.state import SharePartitionKey
+from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import initialize_share_group_state as initialize
+from minikafka.protocol.messages import read_share_group_state_summary as summary
+from minikafka.protocol.messages import share_acknowledge, share_fetch
+from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from minikafka.protocol.types import ZERO_UUID, Message
+from minikafka.records.batch import walk
+from minikafka.services.share.persister import COORDINATOR_AWAY
+from minikafka.services.share.state_apis import STATE_APIS
+from minikafka_client import Admin, NewTopic, Producer, ResourceType
+
+T = TypeVar("T")
+Said = tuple[int, int, int | list[int]]
+"""(first offset, last offset, the type or one for each)"""
+Acquired = list[tuple[int, int, int]]
+"""(first offset, last offset, delivery count)"""
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
+SETTINGS = {
+    "share.coordinator.state.topic.num.partitions": "1",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+    "group.share.min.record.lock.duration.ms": "1000",
+}
+
+
+async def settled(ask: Callable[[], Awaitable[T]], is_right: Callable[[T], object] = bool) -> T:
+    """What `ask` gives as soon as it is right."""
+    for _ in range(300):
+        if is_right(answer := await ask()):
+            return answer
+        await asyncio.sleep(0.1)
+    raise AssertionError(f"still {answer}")
+
+
+class Queue:
+    """A topic and the share group of its name; a context that closes the connections it makes."""
+
+    def __init__(self, bootstrap: str, name: str) -> None:
+        self.bootstrap = bootstrap
+        self.name = name
+        self.topic_id = ZERO_UUID
+        self._channels: list[Channel] = []
+        self._numbers = count()
+
+    async def __aenter__(self) -> "Queue":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        for channel in self._channels:
+            channel.close()
+
+    async def create(
+        self, topic: NewTopic | None = None, start_offset: int = 0, **configs: str | int
+    ) -> None:
+        """`configs` are the group's, without their `share.` and with underscores."""
+        async with Admin(self.bootstrap) as admin:
+            await admin.create_topic(topic or NewTopic(self.name, 1))
+        await self.configure(**configs)
+        described = await settled(self._describe, lambda found: found[1].partitions)
+        self.topic_id = described[1].topic_id
+        for index in range(len(described[1].partitions)):
+            await self.initialize(start_offset, 1, index)
+
+    async def configure(self, **configs: str | int) -> None:
+        own = {f"share.{key.replace('_', '.')}": value for key, value in configs.items()}
+        async with Admin(self.bootstrap) as admin:
+            if own:
+                await admin.alter_configs(ResourceType.GROUP, self.name, own)
+        await asyncio.sleep(0.5)
+
+    async def put(self, *sizes: int, partition: int = 0) -> None:
+        """A batch of each size."""
+        async with Producer(self.bootstrap) as producer:
+            await producer.partitions(self.name)
+            for size in sizes:
+                await producer.send_many(self.name, [b"job"] * size, partition=partition)
+
+    async def connect(self, host: str, port: int) -> Channel:
+        self._channels.append(await open_channel(host, port, client_id="worker", timeout_s=30))
+        return self._channels[-1]
+
+    async def ask(self, request: Message, address: tuple[str, int] | None = None) -> Any:
+        """By default of the first bootstrap server."""
+        host, port = address or self.bootstrap.split(",")[0].split(":")
+        channel = await self.connect(host, int(port))
+        response = await channel.call(request, response_class(request.api_key), 60)
+        channel.close()
+        return response
+
+    async def _describe(self) -> tuple[Any, Any]:
+        metadata = await self.ask(MetadataRequest(topics=[MetadataRequestTopic(name=self.name)]))
+        return metadata.brokers, metadata.topics[0]
+
+    async def worker(self) -> "Worker":
+        """One that is connected to the leader of the first partition."""
+        brokers, topic = await self._describe()
+        first = min(topic.partitions, key=lambda each: each.partition_index)
+        (leader,) = (each for each in brokers if each.node_id == first.leader_id)
+        channel = await self.connect(leader.host, leader.port)
+        return Worker(self, f"worker-{next(self._numbers)}", channel)
+
+    async def coordinator(self, partition: int = 0) -> Any:
+        key = SharePartitionKey(self.name, self.topic_id, partition).coordinator_key
+        request = FindCoordinatorRequest(key_type=2, coordinator_keys=[key])
+        found = await settled(lambda: self.ask(request), lambda r: not r.coordinators[0].error_code)
+        return found.coordinators[0]
+
+    async def ask_coordinator(self, api_key: ApiKey, data: Any) -> Any:
+        """The result for the partition of `data`."""
+        api = STATE_APIS[api_key]
+        topics = [api.topic(topic_id=self.topic_id, partitions=[data])]
+
+        async def ask() -> Any:
+            node = await self.coordinator(data.partition)
+            request = api.request(group_id=self.name, topics=topics)
+            return (await self.ask(request, (node.host, node.port))).results[0].partitions[0]
+
+        return await settled(ask, lambda result: result.error_code not in COORDINATOR_AWAY)
+
+    async def initialize(self, start_offset: int, state_epoch: int, partition: int = 0) -> None:
+        data = initialize.PartitionData(
+            partition=partition, state_epoch=state_epoch, start_offset=start_offset
+        )
+        await settled(
+            lambda: self.ask_coordinator(ApiKey.INITIALIZE_SHARE_GROUP_STATE, data),
+            lambda result: not result.error_code,
+        )
+
+    async def finished(self) -> int:
+        """How many offsets of the first partition are stored as finished."""
+        stored = await self.ask_coordinator(
+            ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, summary.PartitionData()
+        )
+        return int(stored.start_offset + stored.delivery_complete_count)
+
+
+class Worker:
+    """Has a share session, whose `epoch` it counts. `response` is the last that it has got."""
+
+    def __init__(self, queue: Queue, member_id: str, channel: Channel) -> None:
+        self.queue = queue
+        self.member_id = member_id
+        self.channel = channel
+        self.epoch = 0
+        self.response: Any = None
+
+    @property
+    def partitions(self) -> list[Any]:
+        """Those of `response`."""
+        return [each for topic in self.response.responses for each in topic.partitions]
+
+    @property
+    def carried(self) -> list[int]:
+        """The base offsets of the batches in `response`."""
+        return [h.base_offset for each in self.partitions for _, h in walk(each.records)]
+
+    async def fetch(self, *said: Said, partitions: Sequence[int] = (0,), **fields: Any) -> Acquired:
+        """One ShareFetch; what it has acquired, equal neighbours joined."""
+        batches = _batches(share_fetch, said)
+        named = [
+            share_fetch.FetchPartition(partition_index=index, acknowledgement_batches=batches)
+            for index in partitions
+        ]
+        usual = {"max_wait_ms": 300, "min_bytes": 1, "max_records": 500, "batch_size": 500}
+        topics = [share_fetch.FetchTopic(topic_id=self.queue.topic_id, partitions=named)]
+        await self._ask(share_fetch.ShareFetchRequest, usual | {"topics": topics} | fields)
+        acquired: Acquired = []
+        for each in (each for found in self.partitions for each in found.acquired_records):
+            first = each.first_offset
+            if acquired and acquired[-1][1:] == (first - 1, each.delivery_count):
+                first = acquired.pop()[0]
+            acquired.append((first, each.last_offset, each.delivery_count))
+        return acquired
+
+    async def take(self, **fields: Any) -> Acquired:
+        """Fetch until something comes."""
+        return await settled(lambda: self.fetch(**fields))
+
+    async def acknowledge(self, *said: Said, **fields: Any) -> ErrorCode:
+        """One ShareAcknowledge for the first partition; its error, or that of the whole."""
+        named = share_acknowledge.AcknowledgePartition(
+            acknowledgement_batches=_batches(share_acknowledge, said)
+        )
+        topic = share_acknowledge.AcknowledgeTopic(topic_id=self.queue.topic_id, partitions=[named])
+        await self._ask(share_acknowledge.ShareAcknowledgeRequest, {"topics": [topic]} | fields)
+        return ErrorCode(self.response.error_code or self.partitions[0].error_code)
+
+    async def _ask(self, kind: type[Message], fields: dict[str, Any]) -> None:
+        own = {"group_id": self.queue.name, "member_id": self.member_id}
+        fields = own | {"share_session_epoch": self.epoch} | fields
+        self.response = await self.channel.call(kind(**fields), response_class(kind.api_key), 60)
+        if not self.response.error_code:
+            self.epoch = fields["share_session_epoch"] + 1
+
+
+def _batches(messages: Any, said: Sequence[Said]) -> list[Any]:
+    return [
+        messages.AcknowledgementBatch(
+            first_offset=first,
+            last_offset=last,
+            acknowledge_types=types if isinstance(types, list) else [types],
+        )
+        for first, last, types in said
+    ]
+
+
+def queue_scenario(
+    *, simulated: str | None = None, settings: Mapping[str, str] | None = None
+) -> Callable[[Body], Callable[..., None]]:
+    """As `scenario`, of `async def body(queue, world)`."""
+
+    def decorate(body: Body) -> Callable[..., None]:
+        async def with_queue(world: World) -> None:
+            async with Queue(world.bootstrap, world.name) as queue:
+                await body(queue, world)
+
+        return scenario(simulated=simulated, settings={**SETTINGS, **(settings or {})})(with_queue)
+
+    return decorate

@@ -1,0 +1,29 @@
+"""Probes of the settings of share partitions at their leader."""
+
+from harness.share_worker import ACCEPT, SETTINGS, Queue
+
+from minikafka.protocol.errors import ErrorCode
+from setting_effects.probe import probe
+
+
+@probe(
+    {
+        "group.share.record.lock.duration.ms": 2000,
+        "group.share.delivery.count.limit": 2,
+        "group.share.partition.max.record.locks": 100,
+        "group.share.max.share.sessions": 1,
+    },
+    given=SETTINGS | {"group.share.max.size": 1},
+)
+async def share_partitions(cluster):
+    async with Queue(f"{cluster.nodes[1].host}:{cluster.nodes[1].port}", cluster.name) as queue:
+        await queue.create()
+        await queue.put(100, 1)
+        worker, other = await queue.worker(), await queue.worker()
+        assert await worker.take() == [(0, 99, 1)]
+        assert worker.response.acquisition_lock_timeout_ms == 2000
+        assert await worker.acknowledge((1, 99, ACCEPT)) == 0
+        assert (await worker.take(), await worker.take()) == ([(0, 0, 2)], [(100, 100, 1)])
+        with cluster.takes(0.25):
+            await other.fetch()
+        assert other.response.error_code == ErrorCode.SHARE_SESSION_LIMIT_REACHED
