@@ -96,6 +96,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/coordinators/group_service.py", rules.imports, "Shard", "with the first group"),
     ("minikafka/coordinators/share_service.py", rules.imports, "Shard", "with the first queue"),
     ("minikafka/services/node_services.py", rules.imports, "Share", "with the first queue"),
+    ("minikafka/coordinators/group/kinds.py", rules.imports, "Group", "with the first of its kind"),
     ("minikafka/protocol/apis.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/catalogue.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/*_records.py", rules.imports, "import_module", _BY_NAME),

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -49,6 +51,16 @@ kraft.version is not one of them: it is in a control record.
 def levels_to_raise(finalized: Mapping[str, int]) -> dict[str, int]:
     """What a new cluster begins with, where this one, of an older version, is still below."""
     return {name: level for name, level in BOOTSTRAP_LEVELS if finalized.get(name, 0) < level}
+
+
+def require_feature(finalized: Mapping[str, int], name: str) -> None:
+    """Raises KafkaError 35, with the command that helps, while the cluster has it at level 0."""
+    if not finalized.get(name):
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            f"The feature {name} is off in this cluster. To turn it on: "
+            f"minikafka cluster features --upgrade {name}=1",
+        )
 
 
 def unsupported_features(finalized: dict[str, int]) -> list[tuple[str, int]]:

@@ -6,6 +6,7 @@ requests for a topic while its creation is under way start no second one.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -36,13 +37,15 @@ logger = logging.getLogger("minikafka.api")
 class AutoTopicCreationManager:
     """Has topics created; a topic whose creation is on its way is not asked for again."""
 
-    __slots__ = ("_controller", "_inflight", "_scope", "_settings")
+    __slots__ = ("_controller", "_failures", "_inflight", "_scope", "_settings")
 
     def __init__(self, settings: BrokerSettings, controller: Controller, scope: Scope) -> None:
         self._settings = settings
         self._controller = controller
         self._scope = scope
         self._inflight: dict[str, None] = {}
+        self._failures: dict[str, str] = {}
+        """Why topics of streams groups were not created, until they may be tried again."""
 
     def create_topics(
         self, names: Sequence[str], client_id: str | None, caller: Caller | None = None
@@ -50,41 +53,68 @@ class AutoTopicCreationManager:
         """Start the creation of these topics: with the rights of `caller`, who has asked for them,
         or as this node's own for a coordinator.
         """
-        fresh = [name for name in names if name not in self._inflight]
+        topics = [creatable_topic(name, self._settings) for name in names]
+        self._start(topics, client_id, caller, pause_s=0)
+
+    def create_streams_topics(
+        self, topics: Sequence[CreatableTopic], client_id: str | None, caller: Caller, pause_s: float
+    ) -> dict[str, str]:
+        """The same for the internal topics of a streams group, whatever the setting says.
+
+        Returns why the last attempt has failed, by topic; such a one rests for `pause_s`.
+        """
+        failures = {t.name: self._failures[t.name] for t in topics if t.name in self._failures}
+        self._start([t for t in topics if t.name not in failures], client_id, caller, pause_s)
+        return failures
+
+    def _start(
+        self, topics: list[CreatableTopic], client_id: str | None, caller: Caller | None, pause_s: float
+    ) -> None:
+        fresh = {topic.name: topic for topic in topics if topic.name not in self._inflight}
         if fresh:
             self._inflight.update(dict.fromkeys(fresh))
-            creation = self._create(fresh, client_id, caller)
+            creation = self._create(fresh, client_id, caller, pause_s)
             self._scope.spawn(creation, f"create topics {', '.join(fresh)}")
 
-    async def _create(self, names: list[str], client_id: str | None, caller: Caller | None) -> None:
+    async def _create(
+        self, topics: dict[str, CreatableTopic], client_id: str | None, caller: Caller | None, pause_s: float
+    ) -> None:
         request = CreateTopicsRequest(
-            topics=[creatable_topic(name, self._settings) for name in names],
-            timeout_ms=self._settings.request_timeout_ms,
+            topics=list(topics.values()), timeout_ms=self._settings.request_timeout_ms
         )
         version = valid_versions(ApiKey.CREATE_TOPICS)[1]
         try:
             response = await self._controller.handle(request, version, client_id, caller)
         except KafkaError as error:
             # There is no response to put it in: the client was told that the topic is unknown.
-            logger.warning("topics %s were not created: %s", ", ".join(names), error)
+            logger.warning("topics %s were not created: %s", ", ".join(topics), error)
+            failures = dict.fromkeys(topics, error.message)
         else:
             assert isinstance(response, CreateTopicsResponse)
-            _report(response)
+            failures = _report(response)
         finally:
-            for name in names:
+            for name in topics:
                 self._inflight.pop(name, None)
+        if pause_s:
+            self._failures.update(failures)
+            for name in failures:
+                asyncio.get_running_loop().call_later(pause_s, self._failures.pop, name, None)
 
 
-def _report(response: CreateTopicsResponse) -> None:
+def _report(response: CreateTopicsResponse) -> dict[str, str]:
+    """Log the topics that were not created; returns the reason for each."""
+    failures = {}
     for result in response.topics:
         # Another broker may have been asked at the same time.
         if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+            failures[result.name] = result.error_message or f"error {result.error_code}"
             logger.warning(
                 "topic %s was not created: error %d, %s",
                 result.name,
                 result.error_code,
                 result.error_message,
             )
+    return failures
 
 
 def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:

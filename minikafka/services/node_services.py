@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from minikafka.runtime.tasks import Scope
     from minikafka.security.node import NodeSecurity
     from minikafka.services.controller import Controller
+    from minikafka.services.share.group_states import GroupStates
     from minikafka.services.share.managers import ShareManagers
     from minikafka.settings.broker import BrokerSettings
 
@@ -141,6 +142,13 @@ class BrokerServices(NodeServices):
         self.transaction_verification = TransactionVerification(
             replicas, self.wall_clock, self.transaction_managers.verifier
         )
+
+    @cached_property
+    def share_group_states(self) -> GroupStates:
+        """The group coordinators' way to the share coordinators; loaded as late as `share`."""
+        from minikafka.services.share.group_states import GroupStates
+
+        return GroupStates(self.groups, self.share.persister, self.image, self.scope)
 
     @cached_property
     def share(self) -> ShareManagers:

@@ -132,7 +132,7 @@ class OldClient:
 
 def check_owners(bench: Bench, clients: list[Any]) -> None:
     """Among the members of a consumer group; who was thrown out may not know it yet."""
-    group = bench.shard.state.consumer_groups.get("g")
+    group = bench.shard.state.modern_groups.get("g")
     if group is None:
         return
     owned = [client.owned for client in clients if client.member_id in group.members]

@@ -8,8 +8,8 @@ import pytest
 from simulation.mutant import Mutant, Plant
 
 from minikafka.controller import partitions
-from minikafka.coordinators.group.consumer import membership as consumer_membership
-from minikafka.coordinators.group.consumer import timers as consumer_timers
+from minikafka.coordinators.group.modern import membership as modern_membership
+from minikafka.coordinators.group.modern import timers as modern_timers
 from minikafka.coordinators.group.offsets import transactional_commits
 from minikafka.coordinators.group.offsets.pending import PendingOffsets
 from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
@@ -120,12 +120,12 @@ def load_no_pending_offsets(original: Any, loader: Any, remaining: list[Any]) ->
     return original(loader, remaining)
 
 
-@wrap(consumer_membership, "reconcile")
+@wrap(modern_membership, "reconcile")
 def assign_what_others_own(original: Any, *args: Any) -> Any:
     return original(*args[:-1], lambda topic_id, index: True)
 
 
-@wrap(consumer_membership, "reconcile")
+@wrap(modern_membership, "reconcile")
 def raise_in_a_handler(original: Any, *args: Any) -> Any:
     raise LookupError("planted")
 
@@ -190,7 +190,7 @@ MUTANTS: dict[str, Mutant] = {
     "partition assigned before it is revoked": mutant(assign_what_others_own, ONE_OWNER),
     "a handler raises": mutant(raise_in_a_handler, NO_EXCEPTION),
     "no sessions after loading": mutant(
-        replace(consumer_timers, "watch_members"), AVAILABLE, faults=("kill",)
+        replace(modern_timers, "watch_members"), AVAILABLE, faults=("kill",)
     ),
     "__consumer_offsets gets more partitions": mutant(
         allow_more_partitions(CONSUMER_OFFSETS_TOPIC), OFFSETS, ONE_OWNER, faults=GROWTH

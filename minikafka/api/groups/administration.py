@@ -37,6 +37,7 @@ from minikafka.security.authorizer.rights import Right
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.services.node_services import BrokerServices
 
 _MESSAGE_SINCE = 6
 
@@ -137,15 +138,31 @@ def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Step
         if denial := context.caller.denial(Right.DELETE_GROUP, group_id):
             waiter.fail(denial)
         else:
-            context.services.groups.write(group_id, waiter, partial(_delete, group_id, waiter))
+            deletion = partial(_delete, context.services, group_id, waiter)
+            context.services.groups.write(group_id, waiter, deletion)
         yield
 
 
 def _delete(
+    services: BrokerServices,
     group_id: str,
     waiter: Waiter,
     shard: GroupCoordinatorShard,
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    shard.delete_group(group_id, waiter, decision)
+    group = shard.state.modern_groups.get(group_id)
+    if group is None or group.kind.commits_offsets:
+        shard.delete_group(group_id, waiter, decision)
+    else:
+        services.scope.spawn(_delete_share_group(services, group_id, waiter), "delete a share group")
+
+
+async def _delete_share_group(services: BrokerServices, group_id: str, waiter: Waiter) -> None:
+    """The share coordinator has its progress, which must go first."""
+    try:
+        await services.share_group_states.delete_group(group_id)
+    except KafkaError as error:
+        waiter.fail(error)
+    else:
+        waiter.answer(DeletableGroupResult(group_id=group_id))

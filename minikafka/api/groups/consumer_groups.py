@@ -7,9 +7,11 @@ They need the feature `group.version`, and `consumer` among the protocols that t
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from minikafka.coordinators.group.classic.member import Client
+from minikafka.api.groups.modern_groups import Describer, client_of, refuse_with_reason, require_protocol
+from minikafka.coordinators.group.consumer.descriptions import describe
+from minikafka.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.coordinator_responses import LongResponse, PendingResponse
 from minikafka.dispatch.handlers import handles
@@ -36,26 +38,6 @@ if TYPE_CHECKING:
 
 _PROTOCOL = "consumer"
 RESUBSCRIPTION_LINGER_S = 0.025
-
-
-def _require_feature(context: RequestContext) -> None:
-    """Raises KafkaError 35 where the protocol is not on offer."""
-    services = context.services
-    offered = services.settings.group_coordinator_rebalance_protocols
-    if not services.image.features.get(GROUP_VERSION) or _PROTOCOL not in offered:
-        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
-
-
-def _text(error: KafkaError) -> str | None:
-    """What clients do not know from the code already."""
-    return None if error.message == error.code.message else error.message
-
-
-def refuse_heartbeat(
-    context: RequestContext, request: ConsumerGroupHeartbeatRequest, error: KafkaError
-) -> ConsumerGroupHeartbeatResponse:
-    """The error, with its reason."""
-    return ConsumerGroupHeartbeatResponse(error_code=int(error.code), error_message=_text(error))
 
 
 class _PendingResubscription(PendingResponse):
@@ -86,7 +68,7 @@ def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
 
 @handles(
     ApiKey.CONSUMER_GROUP_HEARTBEAT,
-    refusal=refuse_heartbeat,
+    refusal=refuse_with_reason,
     needs=[Right.READ_GROUP],
     checks=[Right.DESCRIBE_TOPIC],
 )
@@ -94,78 +76,41 @@ def consumer_group_heartbeat(
     context: RequestContext, request: ConsumerGroupHeartbeatRequest
 ) -> None:
     """Join, go on, acknowledge what was given and taken, leave."""
-    _require_feature(context)
+    require_protocol(context, _PROTOCOL, GROUP_VERSION)
     caller = context.caller
     for name in request.subscribed_topic_names or ():
         caller.require(Right.DESCRIBE_TOPIC, name)
     kind = _PendingResubscription if _resubscribes(request) else PendingResponse
-    pending = kind(context, request, refuse_heartbeat)
-    client = Client(context.client_id or "", f"/{context.client_host}", context.version, caller)
+    pending = kind(context, request, refuse_with_reason)
+    client = client_of(context)
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda groups, decision, now: groups.consumer_group_heartbeat(
-            request, client, pending, decision, now
-        ),
+        lambda shard, decision, now: heartbeat(shard.state, request, client, pending, decision, now),
     )
 
 
-def _refuse_description(group_id: str, error: KafkaError) -> DescribedGroup:
-    return DescribedGroup(group_id=group_id, error_code=int(error.code), error_message=_text(error))
+def _assigned_topics(group: DescribedGroup) -> list[str]:
+    """Those that a member has, or is to get."""
+    return [
+        topic.topic_name
+        for member in group.members
+        for assignment in (member.assignment, member.target_assignment)
+        for topic in assignment.topic_partitions
+    ]
 
 
-def refuse_descriptions(
-    context: RequestContext, request: ConsumerGroupDescribeRequest, error: KafkaError
-) -> ConsumerGroupDescribeResponse:
-    """The error at every group asked for."""
-    return ConsumerGroupDescribeResponse(
-        groups=[_refuse_description(group_id, error) for group_id in request.group_ids]
-    )
+_DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
 
 
 @handles(
     ApiKey.CONSUMER_GROUP_DESCRIBE,
-    refusal=refuse_descriptions,
+    refusal=_DESCRIBER.refuse,
     checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
 )
 def describe_consumer_groups(
     context: RequestContext, request: ConsumerGroupDescribeRequest
 ) -> Steps[None]:
     """Each group by itself."""
-    _require_feature(context)
-    caller = context.caller
-
-    def combine(described: list[DescribedGroup]) -> ConsumerGroupDescribeResponse:
-        if request.include_authorized_operations:
-            for group in described:
-                if not group.error_code:
-                    group.authorized_operations = caller.authorized_operations(
-                        ResourceType.GROUP, group.group_id
-                    )
-        return ConsumerGroupDescribeResponse(groups=described)
-
-    whole = LongResponse(context, request, refuse_descriptions, len(request.group_ids), combine)
-    for index, group_id in enumerate(request.group_ids):
-        waiter = whole.part(index, partial(_refuse_description, group_id))
-        if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
-            waiter.fail(denial)
-        else:
-            context.services.groups.read(group_id, waiter, partial(_describe, caller, group_id))
-        yield
-
-
-def _describe(caller: Caller, group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
-    """Raises KafkaError 29 if a member has, or is to get, a topic that `caller` may not see."""
-    group = shard.describe_consumer_group(group_id)
-    names = dict.fromkeys(
-        topic.topic_name
-        for member in group.members
-        for assignment in (member.assignment, member.target_assignment)
-        for topic in assignment.topic_partitions
-    )
-    if any(caller.denial(Right.DESCRIBE_TOPIC, name) for name in names):
-        raise KafkaError(
-            ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-            "The group has described topic(s) that the client is not authorized to describe.",
-        )
-    return group
+    require_protocol(context, _PROTOCOL, GROUP_VERSION)
+    return _DESCRIBER.answer(context, request)

@@ -1,7 +1,8 @@
 """The group coordinator of one partition of `__consumer_offsets`.
 
 Requests and expired timers fill a `Decision`; `replay` takes records in, when loading and after
-each append.
+each append. The handlers of modern groups, which load when the first of their kind comes, pass
+`state` to the functions of `consumer`, `share` and `streams` themselves.
 """
 
 from __future__ import annotations
@@ -9,15 +10,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.decision import CoordinatorRecord, CurrentTime, Decision, Waiter
-from minikafka.coordinators.group import descriptions, refusals, replay
+from minikafka.coordinators.group import descriptions, kinds, refusals, replay
 from minikafka.coordinators.group.classic import joining, membership, rebalance, syncing
-from minikafka.coordinators.group.consumer import descriptions as consumer_descriptions
-from minikafka.coordinators.group.consumer import heartbeat as consumer_heartbeat
-from minikafka.coordinators.group.consumer import timers as consumer_timers
+from minikafka.coordinators.group.consumer import topic_patterns
+from minikafka.coordinators.group.modern import timers as modern_timers
 from minikafka.coordinators.group.offsets import commits as offset_commits
 from minikafka.coordinators.group.offsets import expiry, transactional_commits
 from minikafka.coordinators.group.offsets import fetches as offset_fetches
-from minikafka.coordinators.group.state import JOIN, SESSION, SYNC, GroupsState
+from minikafka.coordinators.group.state import JOIN, PATTERNS, SESSION, SYNC, GroupsState
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.messages.delete_groups import DeletableGroupResult
 
@@ -80,8 +80,8 @@ class GroupCoordinatorShard:
         for group in self.state.groups.values():
             for member in group.members.values():
                 self.state.extend_session(group, member, now.monotonic_ms)
-        for consumer_group in self.state.consumer_groups.values():
-            consumer_timers.watch_members(self.state, consumer_group, now.monotonic_ms)
+        for modern in self.state.modern_groups.values():
+            modern_timers.watch_members(self.state, modern, now.monotonic_ms)
 
     def waiters(self) -> Iterator[Waiter]:
         """Every parked request."""
@@ -100,10 +100,12 @@ class GroupCoordinatorShard:
         key = state.timer.pop_expired(now.monotonic_ms)
         if key is None:
             return
-        consumer_group = state.consumer_groups.get(key[1])
-        if consumer_group is not None:
-            keys = [key, *consumer_timers.take_due(state, consumer_group, now)]
-            consumer_timers.expire(state, keys, decision, now)
+        if key[0] == PATTERNS:
+            topic_patterns.continue_search(state, key[1], decision, now)
+            return
+        if (modern := state.modern_groups.get(key[1])) is not None:
+            if overdue := modern_timers.overdue_members(state, modern, key, decision, now.monotonic_ms):
+                kinds.remove_members(state, modern, overdue, decision, now)
             return
         group = state.groups.get(key[1])
         if group is None:
@@ -117,7 +119,7 @@ class GroupCoordinatorShard:
 
     def expirable(self) -> list[str]:
         """The ids of all groups."""
-        return list({**self.state.groups, **self.state.consumer_groups})
+        return list({**self.state.groups, **self.state.modern_groups})
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
@@ -126,29 +128,14 @@ class GroupCoordinatorShard:
         expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Consumer groups look at their topics again."""
+        """Modern groups look at their topics again."""
         self.state.topics.forget(names)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
         """Forget what was committed for topics that are gone: others may get their names."""
         offset_commits.remove_topics(self.state, names, decision)
-
-    # -- consumer groups --------------------------------------------------------------------------
-
-    def consumer_group_heartbeat(
-        self,
-        request: ConsumerGroupHeartbeatRequest,
-        client: Client,
-        waiter: Waiter,
-        decision: Decision,
-        now: CurrentTime,
-    ) -> None:
-        """ConsumerGroupHeartbeat."""
-        consumer_heartbeat.heartbeat(self.state, request, client, waiter, decision, now)
-
-    def describe_consumer_group(self, group_id: str) -> DescribedConsumerGroup:
-        """ConsumerGroupDescribe of one group."""
-        return consumer_descriptions.describe(self.state, group_id)
+        for group in self.state.modern_groups.values():
+            decision.records.extend(group.forget_deleted_topics(self.state.topics))
 
     # -- membership -------------------------------------------------------------------------------
 

@@ -16,19 +16,18 @@ if TYPE_CHECKING:
     from minikafka.coordinators.group.state import GroupsState
 
 CLASSIC_TYPE = "classic"
-CONSUMER_TYPE = "consumer"
 _DEAD = "Dead"
 _NOT_FOUND_SINCE = 6
 
 
 def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
     """One group; one that is not there is Dead, and an error only since v6 (KIP-1043)."""
-    group = None if group_id in state.consumer_groups else state.groups.get(group_id)
+    group = None if group_id in state.modern_groups else state.groups.get(group_id)
     if group is None:
         described = DescribedGroup(group_id=group_id, group_state=_DEAD)
         if version >= _NOT_FOUND_SINCE:
             described.error_code = int(ErrorCode.GROUP_ID_NOT_FOUND)
-            known = group_id in state.consumer_groups
+            known = group_id in state.modern_groups
             reason = "is not a classic group" if known else "not found"
             described.error_message = f"Group {group_id} {reason}."
         return described
@@ -59,7 +58,7 @@ def list_groups(
     """Groups in one of `states` and of one of `types` (any case; none named: all)."""
     wanted_states = {each.lower() for each in states}
     wanted_types = {each.lower() for each in types}
-    consumer_groups = state.consumer_groups.copy()  # the caller may take its time
+    modern_groups = state.modern_groups.copy()  # the caller may take its time
     classic = (
         ListedGroup(
             group_id=group.group_id,
@@ -68,20 +67,20 @@ def list_groups(
             group_type=CLASSIC_TYPE,
         )
         for group in list(state.groups.values())
-        if group.group_id not in consumer_groups
+        if group.group_id not in modern_groups
     )
-    consumer = (
+    modern = (
         ListedGroup(
             group_id=group.group_id,
-            protocol_type=CONSUMER_PROTOCOL_TYPE,
+            protocol_type=group.kind.name,
             group_state=group.state,
-            group_type=CONSUMER_TYPE,
+            group_type=group.kind.name,
         )
-        for group in consumer_groups.values()
+        for group in modern_groups.values()
     )
     return (
         group
-        for group in chain(classic, consumer)
+        for group in chain(classic, modern)
         if (not wanted_types or group.group_type in wanted_types)
         and (not wanted_states or group.group_state.lower() in wanted_states)
     )

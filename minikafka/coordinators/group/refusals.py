@@ -1,6 +1,6 @@
 """When the log refuses the records of a decision, its other changes are undone.
 
-Records are all that makes a consumer group, so it is as it was, and `consumer.timers` try again. A
+Records are all that makes a modern group, so it is as it was, and `modern.timers` try again. A
 classic group is changed while deciding; it goes on as it is, unless the refused records were to
 make it.
 """
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.coordinators.group.consumer.replay import CONSUMER_GROUP_RECORDS
+from minikafka.coordinators.group.kinds import MODERN_GROUP_RECORDS
 from minikafka.coordinators.group.state import JOIN, SYNC
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
@@ -29,8 +29,10 @@ def take_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
     all of which are going to be errors."""
     for record in decision.records:
         key: Any = record.key
-        if key.api_key in CONSUMER_GROUP_RECORDS:
-            if key.group_id in state.consumer_groups and key.group_id in state.groups:
+        if key.api_key in MODERN_GROUP_RECORDS:
+            if key.group_id not in state.modern_groups:
+                state.forget_modern_group(key.group_id)
+            elif key.group_id in state.groups:
                 # It was about to turn classic.
                 _forget(state, state.groups[key.group_id], decision)
         elif isinstance(key, GroupMetadataKey) and key.group in state.groups:
@@ -48,8 +50,8 @@ def _is_first(value: object) -> bool:
 def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None:
     """A group that never came to be."""
     del state.groups[group.group_id]
-    consumer_group = state.consumer_groups.get(group.group_id)
-    watched = () if consumer_group is None else consumer_group.members
+    modern = state.modern_groups.get(group.group_id)
+    watched = () if modern is None else modern.members
     for member_id in (*group.members, *group.pending_join_members):
         if member_id not in watched:
             state.end_session(group, member_id)
@@ -60,7 +62,7 @@ def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None
 
 
 def _call_again(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
-    """A group that was to go, or to become a consumer group: whoever waits in it is being told."""
+    """A group that was to go, or to become a modern group: whoever waits in it is being told."""
     for member in group.members.values():
         group.take_join(member)
         member.sync_waiter = None

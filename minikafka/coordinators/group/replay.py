@@ -1,8 +1,4 @@
-"""Records of `__consumer_offsets` change the state: when loading, and right after each append.
-
-Records of share and streams groups are passed over: this version does not serve them, and a log
-that Kafka wrote may hold some.
-"""
+"""Records of `__consumer_offsets` change the state: when loading, and right after each append."""
 
 from __future__ import annotations
 
@@ -10,8 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.coordinators.group.classic.group import ClassicGroup, GroupState
 from minikafka.coordinators.group.classic.member import Member
-from minikafka.coordinators.group.consumer import replay as consumer_replay
-from minikafka.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.coordinators.group.kinds import MODERN_GROUP_RECORDS, group_type
 from minikafka.protocol.records.group.consumer_group_metadata_key import ConsumerGroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
@@ -40,29 +35,28 @@ def replay(state: GroupsState, record: CoordinatorRecord, wall_ms: int) -> None:
             state.groups.pop(key.group, None)
         else:
             assert isinstance(value, GroupMetadataValue)
-            state.consumer_groups.pop(key.group, None)
+            state.forget_modern_group(key.group)
             group = state.groups.get(key.group)
             if group is None:
                 group = state.groups[key.group] = ClassicGroup(key.group, wall_ms)
             restore(group, value)
-    elif key.api_key in consumer_replay.CONSUMER_GROUP_RECORDS:
-        _replay_consumer_group(state, record)
+    elif key.api_key in MODERN_GROUP_RECORDS:
+        _replay_modern_group(state, record)
 
 
-def _replay_consumer_group(state: GroupsState, record: CoordinatorRecord) -> None:
+def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
     key: Any = record.key
-    group = state.consumer_groups.get(key.group_id)
+    wanted = group_type(key.api_key)
+    group = state.find(wanted, key.group_id)
     if group is None:
         if record.value is None:
             return
         # The tombstone of the classic group that it was may have been compacted away.
         state.groups.pop(key.group_id, None)
-        group = state.consumer_groups[key.group_id] = ConsumerGroup(key.group_id)
-    consumer_replay.replay(group, record)
-    if isinstance(key, ConsumerGroupMetadataKey) and record.value is None:
-        del state.consumer_groups[key.group_id]
-        state.checked_topics.pop(key.group_id, None)
-        state.searches.pop(key.group_id, None)
+        group = state.modern_groups[key.group_id] = wanted(key.group_id)
+    group.replay(record)
+    if record.value is None and type(key) is group.kind.records.epoch_key:
+        state.forget_modern_group(key.group_id)
 
 
 def _overtake_pending(
@@ -78,7 +72,7 @@ def replay_in_transaction(state: GroupsState, producer_id: int, record: Coordina
     key, value = record.key, record.value
     if isinstance(key, OffsetCommitKey) and isinstance(value, OffsetCommitValue):
         state.pending_offsets.add(producer_id, key.group, (key.topic, key.partition), record)
-        if key.group not in state.groups:
+        if not state.has(key.group):
             state.groups[key.group] = ClassicGroup(key.group, value.commit_timestamp)
 
 
@@ -111,7 +105,7 @@ def _keep_offset(
     value.topic_id = state.topic_ids.setdefault(value.topic_id, value.topic_id)
     topics = state.offsets.setdefault(key.group, {})
     topics.setdefault(key.topic, {})[key.partition] = value
-    if key.group not in state.groups and key.group not in state.consumer_groups:
+    if not state.has(key.group):
         # A simple consumer: it commits without ever joining.
         state.groups[key.group] = ClassicGroup(key.group, wall_ms)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64encode
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar
 from uuid import UUID
 
 from minikafka.coordinators.group.classic.group import ClassicGroup
@@ -18,12 +18,15 @@ if TYPE_CHECKING:
     from random import Random
 
     from minikafka.coordinators.group.classic.member import Member
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
-    from minikafka.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.coordinators.group.modern.group import ModernGroup
+    from minikafka.coordinators.group.modern.member import ModernMember
+    from minikafka.coordinators.group.streams.announcements import Announcements
     from minikafka.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.metadata.image import MetadataImage
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
     from minikafka.settings.broker import BrokerSettings
+
+GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
 Offsets = dict[str, "dict[int, OffsetCommitValue]"]
 """Committed offsets of a group, by topic and partition."""
@@ -34,20 +37,23 @@ SESSION = "session"
 JOIN = "join"
 SYNC = "sync"
 REBALANCE = "rebalance"
-"""A member of a consumer group must give partitions up, or join again, by then."""
+"""A member of a modern group must give partitions up, or join again, by then."""
+INITIAL_DELAY = "initial delay"
+"""A streams group that was empty waits for more members until then."""
 
 
 class GroupsState:
     """Owned by one `GroupCoordinatorShard`; replay and the rebalance change it.
 
-    A group is in `groups` or in `consumer_groups`. Its offsets are kept in the same way for both.
+    A group is in `groups`, if it is classic, or in `modern_groups`: a name belongs to one kind.
+    Offsets are kept in the same way for all.
     """
 
     __slots__ = (
-        "checked_topics",
+        "announcements",
         "configs",
-        "consumer_groups",
         "groups",
+        "modern_groups",
         "offsets",
         "pending_offsets",
         "random",
@@ -63,12 +69,12 @@ class GroupsState:
         self.random = random
         self.configs = GroupConfigs(settings, image)
         self.topics = TopicsView(image)
-        self.checked_topics: dict[str, int] = {}
-        """The version of `topics` with which a consumer group was last found unchanged."""
+        self.announcements: dict[str, Announcements] = {}
+        """By streams group."""
         self.searches: dict[str, PatternSearch] = {}
         """The last search for topics, also one that goes on, by consumer group."""
         self.groups: dict[str, ClassicGroup] = {}
-        self.consumer_groups: dict[str, ConsumerGroup] = {}
+        self.modern_groups: dict[str, ModernGroup[Any]] = {}
         self.offsets: dict[str, Offsets] = {}
         self.topic_ids: dict[UUID, UUID] = {}
         """The ids of topics with offsets, each by itself."""
@@ -81,6 +87,34 @@ class GroupsState:
         if group is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
         return group
+
+    def find(self, group_type: type[GroupT], group_id: str) -> GroupT | None:
+        """The modern group, if it is of this type."""
+        group = self.modern_groups.get(group_id)
+        return group if isinstance(group, group_type) else None
+
+    def require(self, group_type: type[GroupT], group_id: str, missing: str = "") -> GroupT:
+        """The modern group of this type.
+
+        Raises KafkaError 69; `missing` is what its text calls a group that is not there at all.
+        """
+        group = self.modern_groups.get(group_id)
+        if isinstance(group, group_type):
+            return group
+        kind = group_type.kind.name
+        reason = f"{missing or f'{kind.title()} group'} {group_id} not found."
+        if self.has(group_id):
+            reason = f"Group {group_id} is not a {kind} group."
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, reason)
+
+    def has(self, group_id: str) -> bool:
+        """Whether a group of any kind has this name."""
+        return group_id in self.groups or group_id in self.modern_groups
+
+    def forget_modern_group(self, group_id: str) -> None:
+        """It is gone, and so is what was kept about it beside the log."""
+        for by_group in (self.modern_groups, self.searches, self.announcements):
+            by_group.pop(group_id, None)
 
     def new_member_id(self, prefix: str) -> str:
         """`prefix` is the client id, or the instance id of a static member.
@@ -107,11 +141,11 @@ class GroupsState:
         """Nobody waits for this member any more."""
         self.timer.cancel((SESSION, group.group_id, member_id))
 
-    def extend_consumer_session(self, group_id: str, member: ConsumerMember, now_ms: int) -> None:
-        """The member of a consumer group has shown that it lives."""
-        classic = member.metadata.classic_member_metadata
-        if classic is not None:
-            timeout_ms = classic.session_timeout_ms
-        else:
-            timeout_ms = self.configs.number(group_id, "consumer.session.timeout.ms")
-        self.timer.schedule((SESSION, group_id, member.member_id), now_ms + timeout_ms)
+    def extend_modern_session(
+        self, group: ModernGroup[Any], member: ModernMember, now_ms: int
+    ) -> None:
+        """The member of a modern group has shown that it lives."""
+        timeout_ms = member.own_session_timeout_ms
+        if timeout_ms is None:
+            timeout_ms = self.configs.number(group.group_id, group.kind.session_timeout_key)
+        self.timer.schedule((SESSION, group.group_id, member.member_id), now_ms + timeout_ms)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.assignors.model import SubscribedTopic
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping, Sequence
     from uuid import UUID
 
     from minikafka.metadata.image import MetadataImage
@@ -56,10 +56,22 @@ class TopicsView:
         topic = self._image.topics_by_id.get(topic_id)
         return None if topic is None else topic.name
 
+    def partition_count(self, name: str) -> int:
+        """0 for a topic that does not exist."""
+        topic = self._image.topics.get(name)
+        return 0 if topic is None else len(topic.partitions)
+
+    def named(self, partitions: Mapping[UUID, Iterable[int]]) -> list[tuple[UUID, str, list[int]]]:
+        """(id, name, partitions in ascending order) of those topics that exist."""
+        return [
+            (topic_id, name, sorted(indexes))
+            for topic_id, indexes in partitions.items()
+            if (name := self.name(topic_id)) is not None
+        ]
+
     def by_name(self, partitions: Mapping[UUID, Iterable[int]]) -> dict[str, Iterable[int]]:
         """Partitions by topic name, of topics that exist."""
-        named = ((self.name(topic_id), indexes) for topic_id, indexes in partitions.items())
-        return {name: indexes for name, indexes in named if name is not None}
+        return {name: indexes for _, name, indexes in self.named(partitions)}
 
     def subscribed_topic(self, topic_id: UUID, *, with_racks: bool) -> SubscribedTopic:
         """What assignors are told of a topic that exists."""
@@ -78,8 +90,9 @@ class TopicsView:
             for index in sorted(topic.partitions)
         ]
 
-    def metadata_hash(self, names: Collection[str]) -> int:
-        """64 bits (signed) that differ when one of these topics does; 0 when none exists.
+    def metadata_hash(self, names: Collection[str], counts: Sequence[int] = ()) -> int:
+        """64 bits (signed) that differ when one of these topics does, or the `counts` that a group
+        has beside them; 0 when none exists.
 
         Kafka computes another hash. A coordinator that comes from there finds a new epoch to
         begin, once.
@@ -90,6 +103,7 @@ class TopicsView:
             return _NO_TOPICS
         for name in existing:
             digest.update(self._digest(name))
+        digest.update(",".join(map(str, counts)).encode())
         return int.from_bytes(digest.digest(), "big", signed=True)
 
     def _digest(self, name: str) -> bytes:

@@ -12,7 +12,6 @@ class ShareGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="A share member that was not heard of for this long is removed.",
     )
     group_share_min_session_timeout_ms = setting(
@@ -34,7 +33,6 @@ class ShareGroupSettings(Declared):
         5000,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="How often a share member is told to heartbeat.",
     )
     group_share_min_heartbeat_interval_ms = setting(
@@ -57,7 +55,6 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        acted_upon=False,
         doc="The shortest time between two assignments of a share group.",
     )
     group_share_min_assignment_interval_ms = setting(
@@ -159,6 +156,5 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1,
         at_most=1000,
-        acted_upon=False,
         doc="Members of a share group.",
     )

@@ -12,7 +12,6 @@ class StreamsGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="A streams member that was not heard of for this long is removed.",
     )
     group_streams_min_session_timeout_ms = setting(
@@ -34,7 +33,6 @@ class StreamsGroupSettings(Declared):
         5000,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="How often a streams member is told to heartbeat.",
     )
     group_streams_min_heartbeat_interval_ms = setting(
@@ -57,7 +55,6 @@ class StreamsGroupSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        acted_upon=False,
         doc="The shortest time between two assignments of a streams group.",
     )
     group_streams_min_assignment_interval_ms = setting(
@@ -79,7 +76,6 @@ class StreamsGroupSettings(Declared):
         3000,
         kind=INT,
         at_least=0,
-        acted_upon=False,
         doc="How long the first rebalance of a streams group waits for more members.",
     )
     group_streams_max_size = setting(
@@ -87,7 +83,6 @@ class StreamsGroupSettings(Declared):
         INT_MAX,
         kind=INT,
         at_least=1,
-        acted_upon=False,
         doc="Members of a streams group.",
     )
     group_streams_num_standby_replicas = setting(
@@ -95,7 +90,6 @@ class StreamsGroupSettings(Declared):
         0,
         kind=INT,
         at_least=0,
-        acted_upon=False,
         doc="Standby copies of each task.",
     )
     group_streams_max_standby_replicas = setting(

@@ -1,4 +1,4 @@
-"""Reads and changes the groups of one partition of `__consumer_offsets`, of either protocol."""
+"""Reads and changes the groups of one partition of `__consumer_offsets`, of any kind."""
 
 from __future__ import annotations
 
@@ -6,11 +6,10 @@ from collections.abc import Collection, Mapping
 from functools import partial
 
 from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.group import records
+from minikafka.coordinators.group import kinds, records
 from minikafka.coordinators.group.classic import membership
 from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
 from minikafka.coordinators.group.classic.subscriptions import read_assignment
-from minikafka.coordinators.group.consumer import migration
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.coordinators.group.offsets import expiry
 from minikafka.coordinators.group.state import SESSION
@@ -37,18 +36,18 @@ class GroupShard(ShardWriter):
 
     def groups(self) -> list[str]:
         """All group ids."""
-        return list({**self._state.groups, **self._state.consumer_groups})
+        return list({**self._state.groups, **self._state.modern_groups})
 
     def state_of(self, group: str) -> tuple[str, int]:
         """The name of the group's state, and its generation or epoch."""
-        if (modern := self._state.consumer_groups.get(group)) is not None:
+        if (modern := self._state.modern_groups.get(group)) is not None:
             return modern.state, modern.epoch
         classic = self._state.groups.get(group)
         return ("Dead", 0) if classic is None else (classic.state.value, classic.generation)
 
     def members(self, group: str) -> list[Member]:
         """The members with their assignments."""
-        if (modern := self._state.consumer_groups.get(group)) is not None:
+        if (modern := self._state.modern_groups.get(group)) is not None:
             topics = self._image.topics_by_id
             return [
                 Member(
@@ -101,8 +100,8 @@ class GroupShard(ShardWriter):
         state = self._state
 
         def decide(decision: Decision, now: CurrentTime) -> None:
-            if (modern := state.consumer_groups.get(group)) is not None:
-                migration.remove_members(state, modern, [member_id], decision, now)
+            if (modern := state.modern_groups.get(group)) is not None:
+                kinds.remove_members(state, modern, [member_id], decision, now)
             else:
                 membership.remove_member(state, state.groups[group], member_id, decision)
                 membership.rebalance_after_leave(state, state.groups[group], decision, now)

@@ -1,5 +1,6 @@
-"""Server-side assignors of consumer groups (KIP-848): who gets which partitions of what.
+"""Server-side assignors: `uniform` and `range` of consumer groups, `simple` of share groups, `sticky`
+of streams groups.
 
-Each is a function `assign(subscribers, topics)` from the members with their present partitions to
-the next target assignment. Equal input gives equal output, whatever the order of the members.
+Each is a function `assign` from the members with what they have to the next target assignment.
+Equal input gives equal output, whatever the order of the members.
 """

@@ -9,7 +9,7 @@ from minikafka.coordinators.group.classic import rebalance
 from minikafka.coordinators.group.classic.group import ClassicGroup, GroupState
 from minikafka.coordinators.group.classic.member import Member
 from minikafka.coordinators.group.consumer import classic_members
-from minikafka.coordinators.group.consumer.records import group_tombstones
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.coordinators.group.state import SESSION
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
@@ -79,9 +79,12 @@ def join(
     )
     if not shortest_ms <= request.session_timeout_ms <= longest_ms:
         raise KafkaError(ErrorCode.INVALID_SESSION_TIMEOUT)
-    consumer_group = state.consumer_groups.get(request.group_id)
-    if consumer_group is not None and consumer_group.members:
-        classic_members.join(state, consumer_group, request, client, waiter, decision, now)
+    modern = state.modern_groups.get(request.group_id)
+    # An empty one turns classic, if its offsets are of any use to a classic group.
+    if modern is not None and (modern.members or not modern.kind.commits_offsets):
+        if not isinstance(modern, ConsumerGroup):
+            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        classic_members.join(state, modern, request, client, waiter, decision, now)
         return
     known = state.groups.get(request.group_id)
     if known is None and request.member_id:
@@ -93,8 +96,8 @@ def join(
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     attempt = JoinAttempt(state, group, request, client, waiter, decision, now)
     if known is None:
-        if consumer_group is not None:
-            decision.records.extend(group_tombstones(consumer_group))
+        if modern is not None:
+            decision.records.extend(modern.tombstones())
         # The first record of a group: from here on it exists, whatever becomes of the rest.
         decision.records.append(records.empty_group_metadata(group))
         state.groups[group.group_id] = group

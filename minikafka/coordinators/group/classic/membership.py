@@ -8,6 +8,7 @@ from minikafka.coordinators.group.classic import rebalance
 from minikafka.coordinators.group.classic.group import GroupState
 from minikafka.coordinators.group.consumer import classic_members
 from minikafka.coordinators.group.log_lines import SESSION_TIMED_OUT
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from minikafka.protocol.messages.join_group import JoinGroupResponse
@@ -34,7 +35,7 @@ def heartbeat(
     now: CurrentTime,
 ) -> None:
     """Decide a Heartbeat. Raises KafkaError 22, 25, 82."""
-    consumer_group = state.consumer_groups.get(request.group_id)
+    consumer_group = state.find(ConsumerGroup, request.group_id)
     if consumer_group is not None:
         classic_members.heartbeat(state, consumer_group, request, waiter, decision, now)
         return
@@ -61,7 +62,7 @@ def leave(
     wanted = request.members
     if version < _BATCHED_LEAVE_SINCE:
         wanted = [MemberIdentity(member_id=request.member_id)]
-    consumer_group = state.consumer_groups.get(request.group_id)
+    consumer_group = state.find(ConsumerGroup, request.group_id)
     if consumer_group is not None:
         results = classic_members.leave(state, consumer_group, wanted, decision, now)
     else:

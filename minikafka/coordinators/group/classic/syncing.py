@@ -8,6 +8,7 @@ from minikafka.coordinators.group import records
 from minikafka.coordinators.group.classic import rebalance
 from minikafka.coordinators.group.classic.group import GroupState
 from minikafka.coordinators.group.consumer import classic_members
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.coordinators.group.state import SYNC
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
@@ -31,7 +32,7 @@ def sync(
     """Decide a SyncGroup. Raises KafkaError 22, 23, 25, 27, 82."""
     if version >= _PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name):
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    consumer_group = state.consumer_groups.get(request.group_id)
+    consumer_group = state.find(ConsumerGroup, request.group_id)
     if consumer_group is not None:
         classic_members.sync(state, consumer_group, request, waiter, decision, now)
         return

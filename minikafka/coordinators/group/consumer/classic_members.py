@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
 from minikafka.coordinators.group.classic.subscriptions import read_subscription, write_assignment
-from minikafka.coordinators.group.consumer import membership, migration, target_assignment
+from minikafka.coordinators.group.consumer import membership, migration
+from minikafka.coordinators.group.modern import target_assignment
+from minikafka.coordinators.group.modern.membership import schedule_rebalance_timeout
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
-from minikafka.coordinators.group.consumer.group_draft import GroupDraft
-from minikafka.coordinators.group.consumer.member import MemberState
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.member import MemberState
 from minikafka.coordinators.group.state import REBALANCE
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -83,9 +85,9 @@ def join(
         if each.topic in topic_ids
     }
     member = membership.update_member(state, draft, member_id, metadata, owned, client.caller, now)
-    state.extend_consumer_session(group.group_id, member, now.monotonic_ms)
+    state.extend_modern_session(group, member, now.monotonic_ms)
     # It has to fetch its assignment in this time.
-    membership.schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)
+    schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)
     response = JoinGroupResponse(
         generation_id=member.assignment.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,
@@ -157,10 +159,7 @@ def _must_join_again(
     if member.assignment.state is not MemberState.UNRELEASED_PARTITIONS:
         return member.assignment.state is MemberState.UNREVOKED_PARTITIONS
     target = group.targets.get(member.member_id, {})
-    owners = {
-        group.owners.get((topic_id, index)) for topic_id, each in target.items() for index in each
-    }
-    return owners <= {None, member.member_id}
+    return all(group.is_free_for(member, topic_id, index) for topic_id, indexes in target.items() for index in indexes)
 
 
 def heartbeat(
@@ -175,7 +174,7 @@ def heartbeat(
     member = _check_member(
         group, request.member_id, request.group_instance_id, request.generation_id
     )
-    state.extend_consumer_session(group.group_id, member, now.monotonic_ms)
+    state.extend_modern_session(group, member, now.monotonic_ms)
     response = HeartbeatResponse()
     if _must_join_again(state, group, member, now):
         response.error_code = int(ErrorCode.REBALANCE_IN_PROGRESS)
@@ -187,7 +186,7 @@ def _expect_join(
     state: GroupsState, group: ConsumerGroup, member: ConsumerMember, now: CurrentTime
 ) -> None:
     if state.timer.due((REBALANCE, group.group_id, member.member_id)) is None:
-        membership.schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)
+        schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)
 
 
 def sync(
@@ -214,7 +213,7 @@ def sync(
         _expect_join(state, group, member, now)
         raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
     state.timer.cancel((REBALANCE, group.group_id, member.member_id))
-    state.extend_consumer_session(group.group_id, member, now.monotonic_ms)
+    state.extend_modern_session(group, member, now.monotonic_ms)
     partitions = state.topics.by_name(member.assignment.partitions)
     decision.answer(
         waiter,

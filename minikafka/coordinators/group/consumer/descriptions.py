@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.coordinators.group.consumer.target_assignment import preferred_assignor
-from minikafka.protocol.errors import ErrorCode
+from minikafka.coordinators.group.consumer.assignment import preferred_assignor
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
 from minikafka.protocol.messages.consumer_group_describe import (
     Assignment,
     DescribedGroup,
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from uuid import UUID
 
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
     from minikafka.coordinators.group.consumer.member import ConsumerMember
     from minikafka.coordinators.group.state import GroupsState
 
@@ -25,16 +24,8 @@ CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
 
 
 def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """One group; another kind of group counts as not found (KIP-1043)."""
-    group = state.consumer_groups.get(group_id)
-    if group is None:
-        known = group_id in state.groups
-        reason = "is not a consumer group" if known else "not found"
-        return DescribedGroup(
-            error_code=int(ErrorCode.GROUP_ID_NOT_FOUND),
-            error_message=f"Group {group_id} {reason}.",
-            group_id=group_id,
-        )
+    """One group. Raises KafkaError 69, also for another kind of group (KIP-1043)."""
+    group = state.require(ConsumerGroup, group_id, missing="Group")
     return DescribedGroup(
         group_id=group_id,
         group_state=group.state,
@@ -63,14 +54,9 @@ def _member(state: GroupsState, group: ConsumerGroup, member: ConsumerMember) ->
 
 
 def _assignment(state: GroupsState, partitions: Mapping[UUID, Iterable[int]]) -> Assignment:
-    """Topics that are gone since have no name, and are left out."""
-    named = ((topic_id, state.topics.name(topic_id)) for topic_id in partitions)
     return Assignment(
         topic_partitions=[
-            TopicPartitions(
-                topic_id=topic_id, topic_name=name, partitions=sorted(partitions[topic_id])
-            )
-            for topic_id, name in named
-            if name is not None
+            TopicPartitions(topic_id=topic_id, topic_name=name, partitions=indexes)
+            for topic_id, name, indexes in state.topics.named(partitions)
         ]
     )

@@ -1,98 +1,44 @@
-"""A consumer group (KIP-848): members, epochs, the target assignment, and who has what.
-
-    Empty        no members; offsets may be kept
-    Assigning    something has changed since the target assignment was made
-    Reconciling  members are on their way to the target assignment
-    Stable       everybody has what it should have
-
-The *group epoch* grows with every change of members, subscriptions and topics; the *assignment
-epoch* is the group epoch that the target assignment was made for; a member's epoch is the last
-assignment epoch that it has reached. All of it is in the log: `replay` makes it.
-"""
+"""A consumer group (KIP-848): a modern group with static members and patterns."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from minikafka.coordinators.group.consumer.member import ConsumerMember
+from minikafka.coordinators.group.consumer.records import CONSUMER
+from minikafka.coordinators.group.modern.group import ModernGroup
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.records.group.consumer_group_partition_metadata_key import (
+    ConsumerGroupPartitionMetadataKey,
+)
+from minikafka.protocol.records.group.consumer_group_regular_expression_key import (
+    ConsumerGroupRegularExpressionKey,
+)
 
 if TYPE_CHECKING:
-    from uuid import UUID
+    from collections.abc import Iterator
 
-    from minikafka.coordinators.group.assignors.model import TopicPartitions
-    from minikafka.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.coordinators.decision import CoordinatorRecord
     from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
         ConsumerGroupRegularExpressionValue,
     )
-
-FIRST_EPOCH = 1
-EMPTY = "Empty"
-ASSIGNING = "Assigning"
-RECONCILING = "Reconciling"
-STABLE = "Stable"
+    from minikafka.protocol.types import Message
 
 
-class ConsumerGroup:
-    """The state of one group; members and what they have are values, so that copies are flat."""
+class ConsumerGroup(ModernGroup[ConsumerMember]):
+    """The state of one group."""
 
-    __slots__ = (
-        "assignment_epoch",
-        "assignment_wall_ms",
-        "epoch",
-        "group_id",
-        "members",
-        "metadata_hash",
-        "owners",
-        "patterns",
-        "static_members",
-        "targets",
-    )
+    __slots__ = ("patterns", "static_members")
+
+    kind = CONSUMER
+    member_type = ConsumerMember
 
     def __init__(self, group_id: str) -> None:
-        self.group_id = group_id
-        self.epoch = FIRST_EPOCH
-        self.metadata_hash = 0
-        """Of the subscribed topics, when the epoch began."""
-        self.assignment_epoch = FIRST_EPOCH
-        self.assignment_wall_ms = 0
-        self.members: dict[str, ConsumerMember] = {}
+        super().__init__(group_id)
         self.static_members: dict[str, str] = {}
         """Member id by instance id."""
-        self.targets: dict[str, TopicPartitions] = {}
-        """The target assignment, by member id."""
         self.patterns: dict[str, ConsumerGroupRegularExpressionValue] = {}
         """What the members' regular expressions stand for; one is missing until it was matched."""
-        self.owners: dict[tuple[UUID, int], str] = {}
-        """Who has a partition, or has to give it up still, by member id."""
-
-    def copy(self) -> ConsumerGroup:
-        """One that can be changed independently."""
-        made = ConsumerGroup(self.group_id)
-        for name in self.__slots__:
-            value = getattr(self, name)
-            setattr(made, name, value.copy() if isinstance(value, dict) else value)
-        return made
-
-    @property
-    def state(self) -> str:
-        """The state, by the name that clients are told."""
-        if not self.members:
-            return EMPTY
-        if self.epoch > self.assignment_epoch:
-            return ASSIGNING
-        if all(member.has_reached(self.assignment_epoch) for member in self.members.values()):
-            return STABLE
-        return RECONCILING
-
-    def member(self, member_id: str) -> ConsumerMember:
-        """The member. Raises KafkaError 25."""
-        member = self.members.get(member_id)
-        if member is None:
-            raise KafkaError(
-                ErrorCode.UNKNOWN_MEMBER_ID,
-                f"Member {member_id} is not a member of group {self.group_id}.",
-            )
-        return member
 
     def static_member(self, instance_id: str) -> ConsumerMember | None:
         """The member with this instance id."""
@@ -134,10 +80,35 @@ class ConsumerGroup:
             if member.metadata.subscribed_topic_regex
         }
 
-    def all_subscribed_topics(self) -> frozenset[str]:
-        """The topics that somebody asks for."""
-        return frozenset().union(*{self.subscribed_topics(each) for each in self.members.values()})
+    # -- records ----------------------------------------------------------------------------------
 
-    def is_subscribed_to(self, topic: str) -> bool:
-        """Whether offsets of `topic` are in use by members."""
-        return any(topic in self.subscribed_topics(member) for member in self.members.values())
+    def replay(self, record: CoordinatorRecord) -> None:
+        """Take in one record of this group."""
+        key = record.key
+        value: Any = record.value
+        if not isinstance(key, ConsumerGroupRegularExpressionKey):
+            super().replay(record)
+        elif value is None:
+            self.patterns.pop(key.regular_expression, None)
+        else:
+            self.patterns[key.regular_expression] = value
+
+    def _admit(self, member: ConsumerMember) -> None:
+        super()._admit(member)
+        if member.instance_id is not None:
+            self.static_members[member.instance_id] = member.member_id
+
+    def _release(self, member: ConsumerMember) -> None:
+        super()._release(member)
+        instance_id = member.instance_id
+        if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
+            del self.static_members[instance_id]
+
+    def _keys(self) -> Iterator[Message]:
+        group_id = self.group_id
+        for pattern in self.patterns:
+            yield ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=pattern)
+        yield CONSUMER.records.target_epoch_key(group_id=group_id)
+        # Kafka 4.0 kept the numbers of partitions in a record of their own.
+        yield ConsumerGroupPartitionMetadataKey(group_id=group_id)
+        yield CONSUMER.records.epoch_key(group_id=group_id)

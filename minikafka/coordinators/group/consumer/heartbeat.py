@@ -10,15 +10,16 @@ from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.consumer import membership, migration
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
-from minikafka.coordinators.group.consumer.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.heartbeat_validation import check_epoch
+from minikafka.coordinators.group.modern.member import CurrentAssignment
+from minikafka.coordinators.group.modern.membership import set_assignment
 from minikafka.coordinators.group.consumer.heartbeat_validation import (
-    check_epoch,
     check_pattern,
     check_request,
 )
 from minikafka.coordinators.group.consumer.member import (
     LEAVE_GROUP_STATIC_EPOCH,
-    CurrentAssignment,
 )
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.classic.member import Client
     from minikafka.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.coordinators.group.modern.reconciliation import Owned
     from minikafka.coordinators.group.state import GroupsState
 
 
@@ -58,58 +60,47 @@ def heartbeat(
         request.member_id = state.new_uuid()
     pattern = request.subscribed_topic_regex
     if pattern:
-        group = state.consumer_groups.get(request.group_id)
+        group = state.find(ConsumerGroup, request.group_id)
         if group is None or pattern not in group.patterns:
             check_pattern(pattern)
     draft = _draft(state, request, decision)
-    before = _known_member(state, draft, request)
-    old = CurrentAssignment() if before is None else before.assignment
     owned = None
     if request.topic_partitions is not None:
         owned = {each.topic_id: each.partitions for each in request.topic_partitions}
+    before = _known_member(draft, request, owned)
     metadata = _metadata(request, client, before)
     member = membership.update_member(
         state, draft, request.member_id, metadata, owned, client.caller, now
     )
-    state.extend_consumer_session(request.group_id, member, now.monotonic_ms)
+    state.extend_modern_session(draft.group, member, now.monotonic_ms)
     response = ConsumerGroupHeartbeatResponse(
         member_id=member.member_id,
         member_epoch=member.assignment.epoch,
         heartbeat_interval_ms=state.configs.number(
-            request.group_id, "consumer.heartbeat.interval.ms"
+            request.group_id, draft.group.kind.heartbeat_interval_key
         ),
     )
-    if _is_full(request) or not member.assignment.has_same_partitions(old):
+    if before is None or _is_full(request) or not member.assignment.has_same_partitions(before.assignment):
         response.assignment = _assignment(member)
     decision.answer(waiter, response)
 
 
 def _draft(
     state: GroupsState, request: ConsumerGroupHeartbeatRequest, decision: Decision
-) -> GroupDraft:
+) -> GroupDraft[ConsumerGroup]:
     """The group; who joins makes one, also of a classic group. Raises KafkaError 69, 81."""
-    group = state.consumer_groups.get(request.group_id)
-    if group is not None:
+    if request.member_epoch or request.group_id in state.modern_groups:
+        group = state.require(ConsumerGroup, request.group_id)
         membership.require_room(state, group, request.member_id, request.instance_id)
         return GroupDraft(group, decision)
-    if request.member_epoch != 0:
-        raise not_found(state, request.group_id)
     classic = state.groups.get(request.group_id)
     if classic is not None:
         return migration.upgrade(state, classic, decision)
     return GroupDraft(ConsumerGroup(request.group_id), decision)
 
 
-def not_found(state: GroupsState, group_id: str) -> KafkaError:
-    """Why there is no such consumer group."""
-    reason = f"Consumer group {group_id} not found."
-    if group_id in state.groups:
-        reason = f"Group {group_id} is not a consumer group."
-    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, reason)
-
-
 def _known_member(
-    state: GroupsState, draft: GroupDraft, request: ConsumerGroupHeartbeatRequest
+    draft: GroupDraft[ConsumerGroup], request: ConsumerGroupHeartbeatRequest, owned: Owned
 ) -> ConsumerMember | None:
     """The member that this is, by its id or as the static one that it follows; None: a new one.
 
@@ -118,7 +109,7 @@ def _known_member(
     group, member_id, instance_id = draft.group, request.member_id, request.instance_id
     if request.member_epoch:
         member = group.check_member(member_id, instance_id)
-        check_epoch(member, request)
+        check_epoch(group, member, request.member_epoch, owned)
         return member
     owner = None if instance_id is None else group.static_member(instance_id)
     if owner is None or owner.member_id == member_id:
@@ -205,9 +196,7 @@ def _leave(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    group = state.consumer_groups.get(request.group_id)
-    if group is None:
-        raise not_found(state, request.group_id)
+    group = state.require(ConsumerGroup, request.group_id)
     member = group.check_member(request.member_id, request.instance_id)
     if request.member_epoch == LEAVE_GROUP_STATIC_EPOCH:
         # It keeps its partitions until it is back, or until its session is over.
@@ -216,7 +205,7 @@ def _leave(
             member.assignment.epoch,
             partitions=member.assignment.held_since_start(),
         )
-        membership.set_assignment(state, GroupDraft(group, decision), member, away, now)
+        set_assignment(state, GroupDraft(group, decision), member, away, now)
     else:
         migration.remove_members(state, group, [member.member_id], decision, now)
     decision.answer(

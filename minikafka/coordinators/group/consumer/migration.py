@@ -25,10 +25,10 @@ from minikafka.coordinators.group.classic.subscriptions import (
     write_assignment,
 )
 from minikafka.coordinators.group.consumer import membership
-from minikafka.coordinators.group.consumer import records as consumer_records
-from minikafka.coordinators.group.consumer.group import FIRST_EPOCH, ConsumerGroup
-from minikafka.coordinators.group.consumer.group_draft import GroupDraft
-from minikafka.coordinators.group.consumer.member import CurrentAssignment
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.coordinators.group.modern.group import FIRST_EPOCH
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.member import CurrentAssignment
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.join_group import JoinGroupResponse
 from minikafka.protocol.records.group.consumer_group_member_metadata_value import (
@@ -51,7 +51,7 @@ _DOWNGRADE = ("DOWNGRADE", "BIDIRECTIONAL")
 # -- from classic to consumer ---------------------------------------------------------------------
 
 
-def upgrade(state: GroupsState, group: ClassicGroup, decision: Decision) -> GroupDraft:
+def upgrade(state: GroupsState, group: ClassicGroup, decision: Decision) -> GroupDraft[ConsumerGroup]:
     """Make a classic group a consumer group: its members keep what they have.
 
     Whoever waits for a generation is told to join again. Raises KafkaError 69.
@@ -65,9 +65,9 @@ def upgrade(state: GroupsState, group: ClassicGroup, decision: Decision) -> Grou
         epoch = max(group.generation, FIRST_EPOCH)
         for member in group.members.values():
             _take_over(state, draft, group, member)
-        draft.write(consumer_records.group_epoch(group.group_id, epoch, 0))
+        draft.set_epoch(epoch, 0)
         # As if it had been made long ago: the member that comes now gets its share at once.
-        draft.write(consumer_records.target_assignment_epoch(group.group_id, epoch, 0))
+        draft.set_target_epoch(epoch, 0)
     return draft
 
 
@@ -103,7 +103,7 @@ def _send_away(group: ClassicGroup, decision: Decision) -> None:
             decision.answer(sync_waiter, KafkaError(ErrorCode.REBALANCE_IN_PROGRESS))
 
 
-def _take_over(state: GroupsState, draft: GroupDraft, group: ClassicGroup, member: Member) -> None:
+def _take_over(state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member) -> None:
     """A classic member with its subscription and its partitions, which are its target, too."""
     subscription = read_subscription(member.protocols[0][1])
     assert subscription is not None, "the group has been checked"
@@ -130,10 +130,9 @@ def _take_over(state: GroupsState, draft: GroupDraft, group: ClassicGroup, membe
     current = CurrentAssignment(
         epoch, epoch, partitions={each: dict.fromkeys(target[each], epoch) for each in target}
     )
-    group_id, member_id = group.group_id, member.member_id
-    draft.write(consumer_records.member_metadata(group_id, member_id, metadata))
-    draft.write(consumer_records.target_assignment(group_id, member_id, target))
-    draft.write(consumer_records.current_assignment(group_id, member_id, current))
+    draft.set_metadata(member.member_id, metadata)
+    draft.set_target(member.member_id, target)
+    draft.set_assignment(member.member_id, current)
 
 
 # -- from consumer to classic ---------------------------------------------------------------------
@@ -185,7 +184,7 @@ def downgrade(
         known = metadata.classic_member_metadata
         assert known is not None, "only classic members stay"
         # Not its target: until it has joined again it goes on with what it has.
-        partitions = state.topics.by_name(member.assignment.held_by_topic())
+        partitions = state.topics.by_name(member.assignment.held_by_source())
         protocols = [(each.name, each.metadata) for each in known.supported_protocols]
         made = Member(
             member.member_id,
@@ -203,7 +202,7 @@ def downgrade(
     classic.protocol = classic.select_protocol()
     classic.enter(GroupState.STABLE, now.wall_ms)
     classic.update_subscribed_topics()
-    decision.records.extend(consumer_records.group_tombstones(group))
+    decision.records.extend(group.tombstones())
     assignments = {each.member_id: each.assignment for each in classic.members.values()}
     decision.records.append(records.group_metadata(classic, assignments))
     state.groups[group.group_id] = classic
@@ -228,8 +227,8 @@ def replace_last_consumer_member(
     settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())
     changed = GroupDraft(group, Decision())
     membership.replace_static_member(changed, old, member_id)
-    changed.write(consumer_records.member_metadata(group.group_id, member_id, metadata))
-    decision.records.extend(consumer_records.member_tombstones(group.group_id, old.member_id))
+    changed.set_metadata(member_id, metadata)
+    decision.records.extend(group.member_tombstones(old.member_id))
     classic = downgrade(state, changed.group, (), decision, now)
     member = classic.members[member_id]
     if kept and settled:

@@ -1,154 +1,94 @@
-"""The records of consumer groups, as Kafka 4.3 writes them."""
+"""The records and configs of consumer groups, as Kafka 4.3 writes and names them."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import Final
 
-from minikafka.coordinators.decision import CoordinatorRecord
-from minikafka.protocol.records.group.consumer_group_current_member_assignment_key import (
-    ConsumerGroupCurrentMemberAssignmentKey,
+from minikafka.coordinators.group.modern.kind import GroupKind, RecordTypes
+from minikafka.coordinators.group.modern.member import (
+    CurrentAssignment,
+    MemberState,
+    Partitions,
+    Target,
+    with_epochs,
 )
-from minikafka.protocol.records.group.consumer_group_current_member_assignment_value import (
-    ConsumerGroupCurrentMemberAssignmentValue,
-    TopicPartitions,
-)
-from minikafka.protocol.records.group.consumer_group_member_metadata_key import (
-    ConsumerGroupMemberMetadataKey,
-)
-from minikafka.protocol.records.group.consumer_group_metadata_key import ConsumerGroupMetadataKey
-from minikafka.protocol.records.group.consumer_group_metadata_value import (
-    ConsumerGroupMetadataValue,
-)
-from minikafka.protocol.records.group.consumer_group_partition_metadata_key import (
-    ConsumerGroupPartitionMetadataKey,
-)
-from minikafka.protocol.records.group.consumer_group_regular_expression_key import (
-    ConsumerGroupRegularExpressionKey,
-)
-from minikafka.protocol.records.group.consumer_group_target_assignment_member_key import (
-    ConsumerGroupTargetAssignmentMemberKey,
-)
-from minikafka.protocol.records.group.consumer_group_target_assignment_member_value import (
-    ConsumerGroupTargetAssignmentMemberValue,
-    TopicPartition,
-)
-from minikafka.protocol.records.group.consumer_group_target_assignment_metadata_key import (
-    ConsumerGroupTargetAssignmentMetadataKey,
-)
-from minikafka.protocol.records.group.consumer_group_target_assignment_metadata_value import (
-    ConsumerGroupTargetAssignmentMetadataValue,
+from minikafka.protocol.records.group import (
+    consumer_group_current_member_assignment_key as current_key,
+    consumer_group_current_member_assignment_value as current_value,
+    consumer_group_member_metadata_key as member_key,
+    consumer_group_member_metadata_value as member_value,
+    consumer_group_metadata_key as epoch_key,
+    consumer_group_metadata_value as epoch_value,
+    consumer_group_target_assignment_member_key as target_key,
+    consumer_group_target_assignment_member_value as target_value,
+    consumer_group_target_assignment_metadata_key as target_epoch_key,
+    consumer_group_target_assignment_metadata_value as target_epoch_value,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+_TargetValue = target_value.ConsumerGroupTargetAssignmentMemberValue
+_CurrentValue = current_value.ConsumerGroupCurrentMemberAssignmentValue
 
-    from minikafka.coordinators.group.assignors.model import TopicPartitions as Target
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
-    from minikafka.coordinators.group.consumer.member import CurrentAssignment, Partitions
-    from minikafka.protocol.records.group.consumer_group_member_metadata_value import (
-        ConsumerGroupMemberMetadataValue,
-    )
-    from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
-        ConsumerGroupRegularExpressionValue,
+
+def _write_target(target: Target) -> _TargetValue:
+    return _TargetValue(
+        topic_partitions=[
+            target_value.TopicPartition(topic_id=topic_id, partitions=list(indexes))
+            for topic_id, indexes in target.items()
+        ]
     )
 
 
-def member_metadata(
-    group_id: str, member_id: str, metadata: ConsumerGroupMemberMetadataValue
-) -> CoordinatorRecord:
-    """Who a member is, and what it subscribes to."""
-    return CoordinatorRecord(
-        ConsumerGroupMemberMetadataKey(group_id=group_id, member_id=member_id), metadata
+def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
+    return _CurrentValue(
+        member_epoch=assignment.epoch,
+        previous_member_epoch=assignment.previous_epoch,
+        state=int(assignment.state),
+        assigned_partitions=_write_partitions(assignment.partitions),
+        partitions_pending_revocation=_write_partitions(assignment.revoking),
     )
 
 
-def group_epoch(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRecord:
-    """The group epoch, with what the topics were like when it began."""
-    return CoordinatorRecord(
-        ConsumerGroupMetadataKey(group_id=group_id),
-        ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=metadata_hash),
-    )
-
-
-def target_assignment(group_id: str, member_id: str, target: Target) -> CoordinatorRecord:
-    """What a member shall have."""
-    return CoordinatorRecord(
-        ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id),
-        ConsumerGroupTargetAssignmentMemberValue(
-            topic_partitions=[
-                TopicPartition(topic_id=topic_id, partitions=list(indexes))
-                for topic_id, indexes in target.items()
-            ]
-        ),
-    )
-
-
-def target_assignment_epoch(group_id: str, epoch: int, wall_ms: int) -> CoordinatorRecord:
-    """The target assignment is complete."""
-    return CoordinatorRecord(
-        ConsumerGroupTargetAssignmentMetadataKey(group_id=group_id),
-        ConsumerGroupTargetAssignmentMetadataValue(
-            assignment_epoch=epoch, assignment_timestamp=wall_ms
-        ),
-    )
-
-
-def current_assignment(
-    group_id: str, member_id: str, assignment: CurrentAssignment
-) -> CoordinatorRecord:
-    """What a member has."""
-    return CoordinatorRecord(
-        ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id),
-        ConsumerGroupCurrentMemberAssignmentValue(
-            member_epoch=assignment.epoch,
-            previous_member_epoch=assignment.previous_epoch,
-            state=int(assignment.state),
-            assigned_partitions=_topic_partitions(assignment.partitions),
-            partitions_pending_revocation=_topic_partitions(assignment.revoking),
-        ),
-    )
-
-
-def _topic_partitions(partitions: Partitions) -> list[TopicPartitions]:
+def _write_partitions(partitions: Partitions) -> list[current_value.TopicPartitions]:
     return [
-        TopicPartitions(
+        current_value.TopicPartitions(
             topic_id=topic_id, partitions=list(epochs), assignment_epochs=list(epochs.values())
         )
         for topic_id, epochs in partitions.items()
     ]
 
 
-def regular_expression(
-    group_id: str, pattern: str, resolved: ConsumerGroupRegularExpressionValue
-) -> CoordinatorRecord:
-    """The topics that a pattern stands for."""
-    key = ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=pattern)
-    return CoordinatorRecord(key, resolved)
+def _read_current(value: _CurrentValue) -> CurrentAssignment:
+    return CurrentAssignment(
+        epoch=value.member_epoch,
+        previous_epoch=value.previous_member_epoch,
+        state=MemberState(value.state),
+        partitions=_read_partitions(value.assigned_partitions),
+        revoking=_read_partitions(value.partitions_pending_revocation),
+    )
 
 
-def regular_expression_tombstone(group_id: str, pattern: str) -> CoordinatorRecord:
-    """Nobody subscribes by this pattern any more."""
-    key = ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=pattern)
-    return CoordinatorRecord(key, None)
+def _read_partitions(listed: list[current_value.TopicPartitions]) -> Partitions:
+    return {each.topic_id: with_epochs(each.partitions, each.assignment_epochs) for each in listed}
 
 
-def member_tombstones(group_id: str, member_id: str) -> Iterator[CoordinatorRecord]:
-    """The member is gone."""
-    for key in (
-        ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id),
-        ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id),
-        ConsumerGroupMemberMetadataKey(group_id=group_id, member_id=member_id),
-    ):
-        yield CoordinatorRecord(key, None)
-
-
-def group_tombstones(group: ConsumerGroup) -> Iterator[CoordinatorRecord]:
-    """The group is gone with its members; the last of these records ends it."""
-    for member_id in group.members:
-        yield from member_tombstones(group.group_id, member_id)
-    for pattern in group.patterns:
-        yield regular_expression_tombstone(group.group_id, pattern)
-    yield CoordinatorRecord(ConsumerGroupTargetAssignmentMetadataKey(group_id=group.group_id), None)
-    # Kafka 4.0 kept the numbers of partitions in a record of their own.
-    yield CoordinatorRecord(ConsumerGroupPartitionMetadataKey(group_id=group.group_id), None)
-    yield CoordinatorRecord(ConsumerGroupMetadataKey(group_id=group.group_id), None)
+CONSUMER: Final = GroupKind(
+    "consumer",
+    "consumer.session.timeout.ms",
+    "consumer.heartbeat.interval.ms",
+    "consumer.assignment.interval.ms",
+    "group.consumer.max.size",
+    RecordTypes(
+        epoch_key.ConsumerGroupMetadataKey,
+        epoch_value.ConsumerGroupMetadataValue,
+        member_key.ConsumerGroupMemberMetadataKey,
+        member_value.ConsumerGroupMemberMetadataValue,
+        target_epoch_key.ConsumerGroupTargetAssignmentMetadataKey,
+        target_epoch_value.ConsumerGroupTargetAssignmentMetadataValue,
+        target_key.ConsumerGroupTargetAssignmentMemberKey,
+        _write_target,
+        lambda value: {each.topic_id: each.partitions for each in value.topic_partitions},
+        current_key.ConsumerGroupCurrentMemberAssignmentKey,
+        _write_current,
+        _read_current,
+    ),
+)

@@ -10,8 +10,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from minikafka.coordinators.group.consumer import records
-from minikafka.coordinators.group.consumer.group_draft import GroupDraft
+from minikafka.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.coordinators.group.modern.membership import begin_epoch
+from minikafka.protocol.records.group.consumer_group_regular_expression_key import ConsumerGroupRegularExpressionKey
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.coordinators.group.consumer.pattern_search import PatternSearch
 from minikafka.coordinators.group.state import PATTERNS
 from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
@@ -20,7 +22,6 @@ from minikafka.protocol.records.group.consumer_group_regular_expression_value im
 
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.security.authorizer.caller import Caller
 
@@ -46,10 +47,10 @@ def search_if_due(
     names = sorted(state.topics.names())
     search = PatternSearch(sorted(used), names, caller, state.topics.names_version, now.wall_ms)
     state.searches[group.group_id] = search
-    schedule_next_piece(state, group.group_id, now)
+    _schedule_next_piece(state, group.group_id, now)
 
 
-def schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
+def _schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
     """Go on in the next turn."""
     state.timer.schedule((PATTERNS, group_id), now.monotonic_ms + 1)
 
@@ -58,11 +59,11 @@ def continue_search(
     state: GroupsState, group_id: str, decision: Decision, now: CurrentTime
 ) -> None:
     """Go on; at the end, a pattern that stands for other topics than before begins an epoch."""
-    group, search = state.consumer_groups.get(group_id), state.searches.get(group_id)
+    group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
     if group is None or search is None:
         return
     if not search.advance():
-        schedule_next_piece(state, group_id, now)
+        _schedule_next_piece(state, group_id, now)
         return
     draft = GroupDraft(group, decision)
     used = group.used_patterns()
@@ -72,11 +73,17 @@ def continue_search(
             resolved = ConsumerGroupRegularExpressionValue(
                 topics=topics, version=search.names_version, timestamp=search.wall_ms
             )
-            draft.write(records.regular_expression(group_id, pattern, resolved))
-    for pattern in group.patterns.keys() - used:
-        draft.write(records.regular_expression_tombstone(group_id, pattern))
+            draft.set(ConsumerGroupRegularExpressionKey, resolved, regular_expression=pattern)
+    forget_unused(draft)
     if draft.group is not group:
-        metadata_hash = state.topics.metadata_hash(draft.group.all_subscribed_topics())
-        draft.write(records.group_epoch(group_id, group.epoch + 1, metadata_hash))
+        begin_epoch(state, draft)
         # Should these records be refused, the next search finds the same once more.
         search.names_version = _UNKNOWN_VERSION
+
+
+def forget_unused(draft: GroupDraft[ConsumerGroup]) -> None:
+    """Forget what patterns stand for that no member subscribes by."""
+    group = draft.group
+    if group.patterns:
+        for pattern in sorted(group.patterns.keys() - group.used_patterns()):
+            draft.set(ConsumerGroupRegularExpressionKey, None, regular_expression=pattern)

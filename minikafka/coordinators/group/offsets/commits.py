@@ -7,7 +7,7 @@ every topic here exists, with its name and its id.
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minikafka.coordinators.decision import TOMBSTONES_AT_ONCE
 from minikafka.coordinators.group import records
@@ -16,7 +16,7 @@ from minikafka.coordinators.group.classic.group import (
     ClassicGroup,
     GroupState,
 )
-from minikafka.coordinators.group.consumer.offset_validation import check_commit
+from minikafka.coordinators.group.modern.offset_validation import check_commit, require_offsets
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
+    from minikafka.coordinators.group.modern.group import ModernGroup
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitRequestPartition
 
@@ -93,9 +93,9 @@ def commit(
 ) -> None:
     """Decide an OffsetCommit. Raises KafkaError 22, 25, 27, 35, 69, 82, 113 for all of it."""
     group = state.groups.get(request.group_id)
-    consumer_group = state.consumer_groups.get(request.group_id)
-    if consumer_group is not None:
-        _check_commit_to_consumer_group(consumer_group, request, version)
+    modern = state.modern_groups.get(request.group_id)
+    if modern is not None:
+        _check_commit_to_modern_group(modern, request, version)
     elif group is not None:
         validate_offset_commit(group, request)
         member = group.members.get(request.member_id)
@@ -125,15 +125,16 @@ def commit(
     decision.answer(waiter, response)
 
 
-def _check_commit_to_consumer_group(
-    group: ConsumerGroup, request: OffsetCommitRequest, version: int
+def _check_commit_to_modern_group(
+    group: ModernGroup[Any], request: OffsetCommitRequest, version: int
 ) -> None:
-    """Raises KafkaError 22, 25, 113; 35 if a KIP-848 member uses a version without epochs."""
+    """Raises KafkaError 22, 25, 69, 113; 35 if a member uses a version without epochs."""
+    require_offsets(group)
     member = group.members.get(request.member_id)
     if version < _MEMBER_EPOCH_SINCE and member is not None and not member.is_classic:
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
     partitions = (
-        (topic.topic_id, partition.partition_index)
+        (topic.name, topic.topic_id, partition.partition_index)
         for topic in request.topics
         for partition in topic.partitions
     )
@@ -161,10 +162,12 @@ def delete(
     state: GroupsState, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
 ) -> None:
     """Decide an OffsetDelete. Raises KafkaError 68, 69 for all of it."""
-    group = state.consumer_groups.get(request.group_id) or state.groups.get(request.group_id)
+    group = state.modern_groups.get(request.group_id) or state.groups.get(request.group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
-    if isinstance(group, ClassicGroup) and not _can_tell_topics(group):
+    if not isinstance(group, ClassicGroup):
+        require_offsets(group)
+    elif not _can_tell_topics(group):
         # Nobody can tell what such members read.
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
     topics = [_delete_topic(state, group, topic, decision) for topic in request.topics]
@@ -191,7 +194,7 @@ def remove_topics(state: GroupsState, names: Collection[str], decision: Decision
 
 def _delete_topic(
     state: GroupsState,
-    group: ClassicGroup | ConsumerGroup,
+    group: ClassicGroup | ModernGroup[Any],
     topic: OffsetDeleteRequestTopic,
     decision: Decision,
 ) -> OffsetDeleteResponseTopic:

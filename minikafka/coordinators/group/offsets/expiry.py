@@ -2,13 +2,13 @@
 
 A group without members keeps its offsets for `offsets.retention.minutes` from when its last member
 left; a consumer that never joins, from its last commit. A group with members loses only offsets of
-topics that none of them reads, that long after their commit.
+topics that none of them reads, that long after their commit. Share groups never expire.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minikafka.coordinators.group import records
 from minikafka.coordinators.group.classic.group import (
@@ -16,14 +16,13 @@ from minikafka.coordinators.group.classic.group import (
     ClassicGroup,
     GroupState,
 )
-from minikafka.coordinators.group.consumer.records import group_tombstones
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from minikafka.coordinators.decision import CurrentTime, Decision
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
+    from minikafka.coordinators.group.modern.group import ModernGroup
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 
@@ -37,10 +36,10 @@ def expire_offsets(
     for group_id in group_ids:
         if any(state.pending_offsets.partitions(group_id)):
             continue
-        consumer_group = state.consumer_groups.get(group_id)
-        if consumer_group is not None:
-            _expire_consumer_group(state, consumer_group, decision, now)
-        elif group_id in state.groups:
+        modern = state.modern_groups.get(group_id)
+        if modern is not None and modern.kind.commits_offsets:
+            _expire_modern_group(state, modern, decision, now)
+        elif modern is None and group_id in state.groups:
             _expire_group(state, state.groups[group_id], decision, now)
 
 
@@ -52,8 +51,8 @@ def _expire_group(
         decision.records.append(records.group_tombstone(group.group_id))
 
 
-def _expire_consumer_group(
-    state: GroupsState, group: ConsumerGroup, decision: Decision, now: CurrentTime
+def _expire_modern_group(
+    state: GroupsState, group: ModernGroup[Any], decision: Decision, now: CurrentTime
 ) -> None:
     """An offset is kept from its commit on, and while members read its topic."""
     used = group.all_subscribed_topics()
@@ -63,7 +62,7 @@ def _expire_consumer_group(
 
     left = _expire(state, group.group_id, retained_since, decision, now)
     if not left and not group.members:
-        decision.records.extend(group_tombstones(group))
+        decision.records.extend(group.tombstones())
 
 
 def _expire(
@@ -109,7 +108,7 @@ def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -
 
 def delete_group(state: GroupsState, group_id: str, decision: Decision) -> None:
     """Take a group away with everything it committed. Raises KafkaError 68, 69."""
-    group = state.consumer_groups.get(group_id) or state.groups.get(group_id)
+    group = state.modern_groups.get(group_id) or state.groups.get(group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     if group.members or (isinstance(group, ClassicGroup) and group.state is not GroupState.EMPTY):
@@ -122,4 +121,4 @@ def delete_group(state: GroupsState, group_id: str, decision: Decision) -> None:
     if isinstance(group, ClassicGroup):
         decision.records.append(records.group_tombstone(group_id))
     else:
-        decision.records.extend(group_tombstones(group))
+        decision.records.extend(group.tombstones())

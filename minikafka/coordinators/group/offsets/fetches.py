@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from minikafka.coordinators.group.consumer.offset_validation import check_fetch
+from minikafka.coordinators.group.modern.offset_validation import check_fetch
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.offset_fetch import (
     OffsetFetchRequestGroup,
@@ -28,11 +28,11 @@ def fetch(
     "Nothing committed" and "no such group" are offset -1, not errors. With `require_stable` a
     partition whose next offset is in an open transaction answers 88 (KIP-447).
 
-    Raises KafkaError 22, 25, 113 for members of consumer groups.
+    Raises KafkaError 22, 25, 113 for members of modern groups.
     """
-    consumer_group = state.consumer_groups.get(request.group_id)
-    if consumer_group is not None:
-        check_fetch(consumer_group, request.member_id, request.member_epoch)
+    modern = state.modern_groups.get(request.group_id)
+    if modern is not None:
+        check_fetch(modern, request.member_id, request.member_epoch)
     committed = state.offsets.get(request.group_id, {})
     unstable = set(state.pending_offsets.partitions(request.group_id)) if require_stable else set()
     if request.topics is None:

@@ -6,9 +6,9 @@ present generation.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from minikafka.coordinators.group.consumer.offset_validation import check_commit
+from minikafka.coordinators.group.modern.offset_validation import check_commit, require_offsets
 from minikafka.coordinators.group.offsets.commits import OffsetWriter
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.txn_offset_commit import (
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.classic.group import ClassicGroup
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
+    from minikafka.coordinators.group.modern.group import ModernGroup
     from minikafka.coordinators.group.state import GroupsState
 
 
@@ -35,15 +35,15 @@ def commit(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Stage the offsets of topics that exist. Raises KafkaError 3, 22, 25, 82 for all of it."""
+    """Stage the offsets of topics that exist. Raises KafkaError 3, 22, 25, 69, 82 for all."""
     names = [topic.name for topic in request.topics]
     ids = state.topics.ids(names)
     if any(name not in ids for name in names):  # deleted while the transaction was verified
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     group = state.groups.get(request.group_id)
-    consumer_group = state.consumer_groups.get(request.group_id)
-    if consumer_group is not None:
-        _check_consumer_group_member(consumer_group, request, ids)
+    modern = state.modern_groups.get(request.group_id)
+    if modern is not None:
+        _check_modern_group_member(modern, request, ids)
     elif group is not None:
         _check_member(group, request)
     elif request.generation_id >= 0:
@@ -71,14 +71,15 @@ def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
         group.check_generation(request.generation_id)
 
 
-def _check_consumer_group_member(
-    group: ConsumerGroup, request: TxnOffsetCommitRequest, ids: dict[str, UUID]
+def _check_modern_group_member(
+    group: ModernGroup[Any], request: TxnOffsetCommitRequest, ids: dict[str, UUID]
 ) -> None:
-    """Raises KafkaError 22, 25."""
+    """Raises KafkaError 22, 25, 69."""
+    require_offsets(group)
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return
     partitions = [
-        (ids[topic.name], partition.partition_index)
+        (topic.name, ids[topic.name], partition.partition_index)
         for topic in request.topics
         for partition in topic.partitions
     ]

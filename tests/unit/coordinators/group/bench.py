@@ -8,6 +8,8 @@ from uuid import UUID, uuid5
 
 from minikafka.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
 from minikafka.coordinators.group.classic.member import Client
+from minikafka.coordinators.group.consumer.descriptions import describe as describe_consumer_group
+from minikafka.coordinators.group.consumer.heartbeat import heartbeat as consumer_heartbeat
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.metadata.image import MetadataImage
 from minikafka.metadata.replay import replay_record
@@ -155,7 +157,7 @@ class Bench:
         self.shard.on_loaded(CurrentTime(self.now_ms, self.now_ms))
 
     def describe(self, group: str = "g") -> Any:
-        return self.shard.describe_consumer_group(group)
+        return describe_consumer_group(self.shard.state, group)
 
     def state(self, group: str = "g") -> tuple[str, int, int]:
         """(state, group epoch, assignment epoch)"""
@@ -198,8 +200,8 @@ class ConsumerMember:
         )
         client = Client("c", "/192.0.2.1", version)
         response = self.bench.ask(
-            lambda waiter, decision, now: self.bench.shard.consumer_group_heartbeat(
-                request, client, waiter, decision, now
+            lambda waiter, decision, now: consumer_heartbeat(
+ self.bench.shard.state, request, client, waiter, decision, now
             )
         )
         if isinstance(response, KafkaError):

@@ -278,7 +278,7 @@ def test_a_pattern_is_forgotten_with_its_last_member(bench: Any) -> None:
     bench.wait(10)
     a.beat()
     a.beat(member_epoch=-1)
-    assert not bench.shard.state.consumer_groups["g"].patterns
+    assert not bench.shard.state.modern_groups["g"].patterns
 
 
 # -- static members -------------------------------------------------------------------------------

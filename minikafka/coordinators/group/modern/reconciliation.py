@@ -8,25 +8,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeAlias
 
-from minikafka.coordinators.group.consumer.member import CurrentAssignment, MemberState
+from minikafka.coordinators.group.modern.member import CurrentAssignment, MemberState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
-    from uuid import UUID
 
-    from minikafka.coordinators.group.assignors.model import TopicPartitions
-    from minikafka.coordinators.group.consumer.member import Partitions
+    from minikafka.coordinators.group.modern.member import Partitions, Source, Target
 
-Owned: TypeAlias = "Mapping[UUID, Collection[int]] | None"
+Owned: TypeAlias = "Mapping[Source, Collection[int]] | None"
 """What a member says that it has; None when it says nothing, because nothing has changed."""
 
 
 def reconcile(
     current: CurrentAssignment,
-    target: TopicPartitions,
+    target: Target,
     target_epoch: int,
     owned: Owned,
-    is_free: Callable[[UUID, int], bool],
+    is_free: Callable[[Source, int], bool],
 ) -> CurrentAssignment:
     """The next step of a member, or `current` when there is none yet.
 
@@ -41,13 +39,13 @@ def reconcile(
     if revoking and _owns_any(owned, revoking):
         return CurrentAssignment(epoch, epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoking)
     waits = False
-    for topic_id, indexes in target.items():
-        had = current.partitions.get(topic_id, {})
+    for source, indexes in target.items():
+        had = current.partitions.get(source, {})
         for index in indexes:
             if index in had:
                 continue
-            if is_free(topic_id, index):
-                kept.setdefault(topic_id, {})[index] = target_epoch
+            if is_free(source, index):
+                kept.setdefault(source, {})[index] = target_epoch
             else:
                 waits = True
     state = MemberState.UNRELEASED_PARTITIONS if waits else MemberState.STABLE
@@ -58,7 +56,7 @@ def reconcile(
 
 
 def drop_topics(
-    current: CurrentAssignment, subscribed: Collection[UUID], owned: Owned
+    current: CurrentAssignment, subscribed: Collection[Source], owned: Owned
 ) -> CurrentAssignment:
     """A member has other topics now: take from it what it does not read any more, even if there is
     no new target yet or it is still giving up other partitions."""
@@ -68,8 +66,8 @@ def drop_topics(
         return current
     if not _owns_any(owned, dropped):
         return current._replace(partitions=kept)
-    for topic_id, epochs in current.revoking.items():
-        dropped.setdefault(topic_id, {}).update(epochs)
+    for source, epochs in current.revoking.items():
+        dropped.setdefault(source, {}).update(epochs)
     return current._replace(
         state=MemberState.UNREVOKED_PARTITIONS,
         partitions=kept,
@@ -78,16 +76,16 @@ def drop_topics(
 
 
 def _split(
-    current: CurrentAssignment, target: TopicPartitions
-) -> tuple[dict[UUID, dict[int, int]], dict[UUID, dict[int, int]]]:
+    current: CurrentAssignment, target: Target
+) -> tuple[dict[Source, dict[int, int]], dict[Source, dict[int, int]]]:
     """What the member has and may keep, and what it has to give up."""
-    kept: dict[UUID, dict[int, int]] = {}
-    revoking: dict[UUID, dict[int, int]] = {}
-    for topic_id, epochs in current.partitions.items():
-        wanted = set(target.get(topic_id, ()))
+    kept: dict[Source, dict[int, int]] = {}
+    revoking: dict[Source, dict[int, int]] = {}
+    for source, epochs in current.partitions.items():
+        wanted = set(target.get(source, ()))
         for index, epoch in epochs.items():
             side = kept if index in wanted else revoking
-            side.setdefault(topic_id, {})[index] = epoch
+            side.setdefault(source, {})[index] = epoch
     return kept, revoking
 
 
@@ -96,6 +94,6 @@ def _owns_any(owned: Owned, partitions: Partitions) -> bool:
     if owned is None:
         return bool(partitions)
     return any(
-        not epochs.keys().isdisjoint(owned.get(topic_id, ()))
-        for topic_id, epochs in partitions.items()
+        not epochs.keys().isdisjoint(owned.get(source, ()))
+        for source, epochs in partitions.items()
     )

@@ -1,8 +1,8 @@
-"""Checks who commits and fetches the offsets of a consumer group (KIP-848): member id and epoch."""
+"""Checks who commits and fetches the offsets of a modern group: member id and epoch."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
@@ -10,17 +10,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from uuid import UUID
 
-    from minikafka.coordinators.group.consumer.group import ConsumerGroup
-    from minikafka.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.coordinators.group.modern.group import ModernGroup
+    from minikafka.coordinators.group.modern.member import ModernMember, Source
+
+
+def require_offsets(group: ModernGroup[Any]) -> None:
+    """Raises KafkaError 69 for a share group, whose progress the share coordinator keeps."""
+    if not group.kind.commits_offsets:
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
 
 
 def check_commit(
-    group: ConsumerGroup, member_id: str, epoch: int, partitions: Iterable[tuple[UUID, int]]
+    group: ModernGroup[Any], member_id: str, epoch: int, partitions: Iterable[tuple[str, UUID, int]]
 ) -> None:
     """A member may commit what it likes in its present epoch, and in an older one what it has had
     since then; administrators may while there are no members.
 
-    Raises KafkaError 22 or 113 (for classic members the one, for others the other), 25.
+    `partitions` are (topic, topic id, index). Raises KafkaError 22 or 113 (for classic members the
+    one, for others the other), 25.
     """
     if epoch < 0 and not group.members:
         return
@@ -31,7 +38,7 @@ def check_commit(
     if epoch == current.epoch:
         return
     if epoch > current.epoch or not all(
-        _assigned_at(member, *partition) <= epoch for partition in partitions
+        _assigned_at(member, group.source_of(topic, topic_id), index) <= epoch for topic, topic_id, index in partitions
     ):
         raise _stale(member)
 
@@ -39,23 +46,23 @@ def check_commit(
 _NEVER = 1 << 31  # above all epochs
 
 
-def _assigned_at(member: ConsumerMember, topic_id: UUID, index: int) -> int:
+def _assigned_at(member: ModernMember, source: Source, index: int) -> int:
     """A partition that is being revoked is still the member's: that is when it commits."""
     held = member.assignment.partitions, member.assignment.revoking
-    return min(each.get(topic_id, {}).get(index, _NEVER) for each in held)
+    return min(each.get(source, {}).get(index, _NEVER) for each in held)
 
 
-def _stale(member: ConsumerMember) -> KafkaError:
+def _stale(member: ModernMember) -> KafkaError:
     is_classic = member.is_classic
     return KafkaError(ErrorCode.ILLEGAL_GENERATION if is_classic else ErrorCode.STALE_MEMBER_EPOCH)
 
 
-def check_fetch(group: ConsumerGroup, member_id: str | None, epoch: int) -> None:
+def check_fetch(group: ModernGroup[Any], member_id: str | None, epoch: int) -> None:
     """Members have to be up to date; who names no member is an administrator.
 
     Raises KafkaError 22, 25, 113.
     """
-    if member_id is None and epoch < 0:
+    if (member_id is None and epoch < 0) or not group.kind.commits_offsets:
         return
     member = group.members.get(member_id or "")
     if member is None:

@@ -1,4 +1,4 @@
-"""The target assignment of a consumer group (KIP-848): when it is due, and who makes it."""
+"""The target assignment of a consumer group (KIP-848): which assignor makes it, and of what."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.assignors import range as range_assignor
 from minikafka.coordinators.group.assignors import uniform
 from minikafka.coordinators.group.assignors.model import Subscriber
-from minikafka.coordinators.group.consumer import records
+from minikafka.coordinators.group.modern import target_assignment
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from minikafka.coordinators.decision import CurrentTime
     from minikafka.coordinators.group.consumer.group import ConsumerGroup
-    from minikafka.coordinators.group.consumer.group_draft import GroupDraft
+    from minikafka.coordinators.group.modern.group_draft import GroupDraft
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.coordinators.group.subscribed_metadata import TopicsView
 
@@ -35,16 +35,7 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
     return max(votes, key=votes.__getitem__)
 
 
-def is_due(state: GroupsState, group: ConsumerGroup, now: CurrentTime) -> bool:
-    """Whether there is something to assign, and the last assignment is old enough."""
-    if group.epoch <= group.assignment_epoch:
-        return False
-    interval_ms = state.configs.number(group.group_id, "consumer.assignment.interval.ms")
-    # A wall clock may be set back.
-    return not 0 <= now.wall_ms - group.assignment_wall_ms < interval_ms
-
-
-def assign(draft: GroupDraft, topics: TopicsView, assignor: str, now: CurrentTime) -> None:
+def assign(draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime) -> None:
     """Make the target assignment of the present group epoch."""
     group = draft.group
     ids = topics.ids(group.all_subscribed_topics())
@@ -63,7 +54,4 @@ def assign(draft: GroupDraft, topics: TopicsView, assignor: str, now: CurrentTim
         topic_id: topics.subscribed_topic(topic_id, with_racks=with_racks)
         for topic_id in ids.values()
     }
-    for member_id, target in ASSIGNORS[assignor](subscribers, subscribed).items():
-        if target != group.targets.get(member_id, {}):
-            draft.write(records.target_assignment(group.group_id, member_id, target))
-    draft.write(records.target_assignment_epoch(group.group_id, group.epoch, now.wall_ms))
+    target_assignment.write(draft, ASSIGNORS[assignor](subscribers, subscribed), now)
