@@ -21,6 +21,7 @@ from minikafka.network.exchange import Exchange
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
 from minikafka.protocol.types import Message
+from minikafka.runtime.slices import at_once
 from minikafka.security.authorizer.caller import THIS_NODE, Caller
 from minikafka.services.node_services import BrokerServices, ControllerServices
 
@@ -126,6 +127,8 @@ class Dispatcher:
         context = _OwnRequest(self.services, api, on_response)
         try:
             result = api.handler(context, request)
+            if isinstance(result, Generator):
+                result = at_once(result)
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:

@@ -48,6 +48,16 @@ async def in_slices(steps: Iterator[None]) -> None:
     await let_loop_poll()
 
 
+def at_once(steps: Steps[ResultT]) -> ResultT:
+    """Do all of the work now, for a caller that cannot wait."""
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            result: ResultT = end.value
+            return result
+
+
 @contextmanager
 def slices_of(duration_ns: float = inf) -> Iterator[None]:
     """Work that begins in the body has slices of this length; by default it is done at once."""

@@ -57,7 +57,11 @@ class AutoTopicCreationManager:
         self._start(topics, client_id, caller, pause_s=0)
 
     def create_streams_topics(
-        self, topics: Sequence[CreatableTopic], client_id: str | None, caller: Caller, pause_s: float
+        self,
+        topics: Sequence[CreatableTopic],
+        client_id: str | None,
+        caller: Caller,
+        pause_s: float,
     ) -> dict[str, str]:
         """The same for the internal topics of a streams group, whatever the setting says.
 
@@ -68,7 +72,11 @@ class AutoTopicCreationManager:
         return failures
 
     def _start(
-        self, topics: list[CreatableTopic], client_id: str | None, caller: Caller | None, pause_s: float
+        self,
+        topics: list[CreatableTopic],
+        client_id: str | None,
+        caller: Caller | None,
+        pause_s: float,
     ) -> None:
         fresh = {topic.name: topic for topic in topics if topic.name not in self._inflight}
         if fresh:
@@ -77,7 +85,11 @@ class AutoTopicCreationManager:
             self._scope.spawn(creation, f"create topics {', '.join(fresh)}")
 
     async def _create(
-        self, topics: dict[str, CreatableTopic], client_id: str | None, caller: Caller | None, pause_s: float
+        self,
+        topics: dict[str, CreatableTopic],
+        client_id: str | None,
+        caller: Caller | None,
+        pause_s: float,
     ) -> None:
         request = CreateTopicsRequest(
             topics=list(topics.values()), timeout_ms=self._settings.request_timeout_ms

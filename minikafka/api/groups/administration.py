@@ -155,7 +155,9 @@ def _delete(
     if group is None or group.kind.commits_offsets:
         shard.delete_group(group_id, waiter, decision)
     else:
-        services.scope.spawn(_delete_share_group(services, group_id, waiter), "delete a share group")
+        services.scope.spawn(
+            _delete_share_group(services, group_id, waiter), "delete a share group"
+        )
 
 
 async def _delete_share_group(services: BrokerServices, group_id: str, waiter: Waiter) -> None:

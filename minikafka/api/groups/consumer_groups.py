@@ -6,22 +6,23 @@ They need the feature `group.version`, and `consumer` among the protocols that t
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from minikafka.api.groups.modern_groups import Describer, client_of, refuse_with_reason, require_protocol
+from minikafka.api.groups.modern_groups import (
+    Describer,
+    client_of,
+    refuse_with_reason,
+    require_protocol,
+)
 from minikafka.coordinators.group.consumer.descriptions import describe
 from minikafka.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.coordinator_responses import LongResponse, PendingResponse
+from minikafka.dispatch.coordinator_responses import PendingResponse
 from minikafka.dispatch.handlers import handles
 from minikafka.metadata.features import GROUP_VERSION
-from minikafka.protocol.acls import ResourceType
 from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
-    ConsumerGroupDescribeResponse,
     DescribedGroup,
 )
 from minikafka.protocol.messages.consumer_group_heartbeat import (
@@ -32,9 +33,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
-    from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.protocol.types import Struct
-    from minikafka.security.authorizer.caller import Caller
 
 _PROTOCOL = "consumer"
 RESUBSCRIPTION_LINGER_S = 0.025
@@ -86,7 +85,9 @@ def consumer_group_heartbeat(
     context.services.groups.write(
         request.group_id,
         pending,
-        lambda shard, decision, now: heartbeat(shard.state, request, client, pending, decision, now),
+        lambda shard, decision, now: heartbeat(
+            shard.state, request, client, pending, decision, now
+        ),
     )
 
 

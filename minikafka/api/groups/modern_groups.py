@@ -24,19 +24,21 @@ if TYPE_CHECKING:
 
 
 def require_protocol(context: RequestContext, protocol: str, feature: str) -> None:
-    """Raises KafkaError 35 unless the cluster has the feature and this broker offers the protocol."""
+    """Raises KafkaError 35 unless the cluster has the feature and this broker the protocol."""
     services = context.services
     require_feature(services.image.features, feature)
     if protocol not in services.settings.group_coordinator_rebalance_protocols:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,
-            f"The protocol {protocol} is not in this broker's group.coordinator.rebalance.protocols.",
+            f"The protocol {protocol} is not in group.coordinator.rebalance.protocols.",
         )
 
 
 def client_of(context: RequestContext) -> Client:
     """Who has sent a heartbeat."""
-    return Client(context.client_id or "", f"/{context.client_host}", context.version, context.caller)
+    return Client(
+        context.client_id or "", f"/{context.client_host}", context.version, context.caller
+    )
 
 
 def error_fields(error: KafkaError) -> dict[str, Any]:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     checks=[Right.DESCRIBE_TOPIC],
 )
 def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatRequest) -> None:
-    """Join, go on, leave. Partitions are assigned once they have a state, which is made meanwhile."""
+    """Join, go on, leave. Partitions are assigned once their state has been made."""
     services = context.services
     require_feature(services.image.features, SHARE_VERSION)
     for name in request.subscribed_topic_names or ():
@@ -61,7 +61,9 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
     refusal=_DESCRIBER.refuse,
     checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
 )
-def describe_share_groups(context: RequestContext, request: ShareGroupDescribeRequest) -> Steps[None]:
+def describe_share_groups(
+    context: RequestContext, request: ShareGroupDescribeRequest
+) -> Steps[None]:
     """Each group by itself."""
     require_feature(context.services.image.features, SHARE_VERSION)
     return _DESCRIBER.answer(context, request)

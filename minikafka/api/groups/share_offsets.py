@@ -1,6 +1,6 @@
-"""AlterShareGroupOffsets (91, v0), DeleteShareGroupOffsets (92, v0): where a queue goes on (KIP-932).
+"""AlterShareGroupOffsets (91, v0), DeleteShareGroupOffsets (92, v0): where a queue goes on.
 
-Both are for groups without members. `services.share.group_states` carries them out.
+Both (KIP-932) are for groups without members. `services.share.group_states` carries them out.
 """
 
 from __future__ import annotations

@@ -27,10 +27,6 @@ if TYPE_CHECKING:
 
     from minikafka.coordinators.group.classic.member import Client
     from minikafka.metadata.image import MetadataImage
-    from minikafka.protocol.messages.consumer_group_describe import (
-        DescribedGroup as DescribedConsumerGroup,
-    )
-    from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
     from minikafka.protocol.messages.describe_groups import DescribedGroup
     from minikafka.protocol.messages.heartbeat import HeartbeatRequest
     from minikafka.protocol.messages.join_group import JoinGroupRequest
@@ -104,7 +100,9 @@ class GroupCoordinatorShard:
             topic_patterns.continue_search(state, key[1], decision, now)
             return
         if (modern := state.modern_groups.get(key[1])) is not None:
-            if overdue := modern_timers.overdue_members(state, modern, key, decision, now.monotonic_ms):
+            if overdue := modern_timers.overdue_members(
+                state, modern, key, decision, now.monotonic_ms
+            ):
                 kinds.remove_members(state, modern, overdue, decision, now)
             return
         group = state.groups.get(key[1])

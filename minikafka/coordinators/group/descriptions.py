@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE, GroupState
+from minikafka.coordinators.group.classic.group import GroupState
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_groups import DescribedGroup, DescribedGroupMember
 from minikafka.protocol.messages.list_groups import ListedGroup

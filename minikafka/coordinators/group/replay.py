@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 from minikafka.coordinators.group.classic.group import ClassicGroup, GroupState
 from minikafka.coordinators.group.classic.member import Member
 from minikafka.coordinators.group.kinds import MODERN_GROUP_RECORDS, group_type
-from minikafka.protocol.records.group.consumer_group_metadata_key import ConsumerGroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
 from minikafka.protocol.records.group.legacy_offset_commit_key import LegacyOffsetCommitKey

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from random import Random
 
     from minikafka.coordinators.group.classic.member import Member
+    from minikafka.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.coordinators.group.modern.group import ModernGroup
     from minikafka.coordinators.group.modern.member import ModernMember
     from minikafka.coordinators.group.streams.announcements import Announcements
-    from minikafka.coordinators.group.consumer.pattern_search import PatternSearch
     from minikafka.metadata.image import MetadataImage
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
     from minikafka.settings.broker import BrokerSettings

@@ -47,9 +47,9 @@ class GroupSeries:
         for state in self._states():
             for group_id in [
                 *state.groups,
-                *(g for g in state.consumer_groups if g not in state.groups),
+                *(g for g in state.modern_groups if g not in state.groups),
             ]:
-                group = state.consumer_groups.get(group_id) or state.groups.get(group_id)
+                group = state.modern_groups.get(group_id) or state.groups.get(group_id)
                 if group is not None:
                     members.add(len(group.members), label("consumergroup", group_id))
                 yield

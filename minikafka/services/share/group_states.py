@@ -1,4 +1,4 @@
-"""Makes and deletes the states of share groups: from the group coordinator to the share coordinator.
+"""Makes and deletes the states of share groups, on behalf of their group coordinator.
 
 A change is announced in `__consumer_offsets`, carried out by the `Persister`, and confirmed; see
 `coordinators/group/share/partition_states.py`. The changes of one group take turns (ADR 38).
@@ -17,7 +17,7 @@ from minikafka.coordinators.group.offsets.expiry import delete_group
 from minikafka.coordinators.group.share import partition_states
 from minikafka.coordinators.group.share.group import ShareGroup
 from minikafka.coordinators.share.state import SharePartitionKey
-from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.errors import KafkaError, error_code
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -76,7 +76,9 @@ class GroupStates:
                 failures = await self._make_missing(awaited.state_epoch, offsets)
                 # All of a topic or none: else the rest would count as added to it later.
                 failed = {key.topic_id for key in failures}
-                await self._confirm(group_id, [key for key in offsets if key.topic_id not in failed])
+                await self._confirm(
+                    group_id, [key for key in offsets if key.topic_id not in failed]
+                )
             _raise_first(failures)
         except KafkaError as error:
             logger.warning("share group %s: its partitions are not ready yet: %s", group_id, error)
@@ -93,7 +95,9 @@ class GroupStates:
         """What ReadShareGroupStateSummary says of each."""
         return await _results({key: partial(self._persister.read_summary, key) for key in keys})
 
-    async def alter(self, group_id: str, start_offsets: Mapping[UUID, Mapping[int, int]]) -> Failures:
+    async def alter(
+        self, group_id: str, start_offsets: Mapping[UUID, Mapping[int, int]]
+    ) -> Failures:
         """Have an empty group begin anew in these partitions, at these offsets."""
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
@@ -227,7 +231,9 @@ async def _results(
     return {key: await outcome.result() for key, outcome in outcomes.items()}
 
 
-def _by_key(group_id: str, offsets: Mapping[UUID, Mapping[int, int]]) -> dict[SharePartitionKey, int]:
+def _by_key(
+    group_id: str, offsets: Mapping[UUID, Mapping[int, int]]
+) -> dict[SharePartitionKey, int]:
     return {
         SharePartitionKey(group_id, topic_id, index): offset
         for topic_id, by_index in offsets.items()
@@ -237,7 +243,7 @@ def _by_key(group_id: str, offsets: Mapping[UUID, Mapping[int, int]]) -> dict[Sh
 
 def _failures(results: Mapping[SharePartitionKey, Any]) -> Failures:
     return {
-        key: KafkaError(ErrorCode(result.error_code), result.error_message)
+        key: KafkaError(error_code(result.error_code), result.error_message or "")
         for key, result in results.items()
         if result.error_code
     }

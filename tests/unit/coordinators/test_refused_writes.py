@@ -10,6 +10,7 @@ import pytest
 from unit.coordinators.shards import Asked, Room, commit, committed, fetch, join
 
 from minikafka.coordinators.group.classic.member import Client
+from minikafka.coordinators.group.consumer.heartbeat import heartbeat
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
 from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.protocol.errors import ErrorCode
@@ -57,8 +58,8 @@ def beat(shard: Shard, member_id: str, epoch: int, group_id: str = "new") -> Ask
     asked, client = Asked(), Client("c", "/127.0.0.1", 1)
     shard.write(
         asked,
-        lambda groups, decision, now: groups.consumer_group_heartbeat(
-            request, client, asked, decision, now
+        lambda groups, decision, now: heartbeat(
+            groups.state, request, client, asked, decision, now
         ),
     )
     return asked

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.classic import rebalance
 from minikafka.coordinators.group.classic.group import GroupState
 from minikafka.coordinators.group.consumer import classic_members
-from minikafka.coordinators.group.log_lines import SESSION_TIMED_OUT
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.coordinators.group.log_lines import SESSION_TIMED_OUT
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from minikafka.protocol.messages.join_group import JoinGroupResponse

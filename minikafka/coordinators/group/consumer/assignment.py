@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime
     from minikafka.coordinators.group.consumer.group import ConsumerGroup
     from minikafka.coordinators.group.modern.group_draft import GroupDraft
-    from minikafka.coordinators.group.state import GroupsState
     from minikafka.coordinators.group.subscribed_metadata import TopicsView
 
 ASSIGNORS: dict[str, Callable[..., dict[str, dict[UUID, list[int]]]]] = {
@@ -35,7 +34,9 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
     return max(votes, key=votes.__getitem__)
 
 
-def assign(draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime) -> None:
+def assign(
+    draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime
+) -> None:
     """Make the target assignment of the present group epoch."""
     group = draft.group
     ids = topics.ids(group.all_subscribed_topics())

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
 from minikafka.coordinators.group.classic.subscriptions import read_subscription, write_assignment
 from minikafka.coordinators.group.consumer import membership, migration
-from minikafka.coordinators.group.modern import target_assignment
-from minikafka.coordinators.group.modern.membership import schedule_rebalance_timeout
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.coordinators.group.modern import target_assignment
 from minikafka.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.coordinators.group.modern.member import MemberState
+from minikafka.coordinators.group.modern.membership import schedule_rebalance_timeout
 from minikafka.coordinators.group.state import REBALANCE
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -159,7 +159,11 @@ def _must_join_again(
     if member.assignment.state is not MemberState.UNRELEASED_PARTITIONS:
         return member.assignment.state is MemberState.UNREVOKED_PARTITIONS
     target = group.targets.get(member.member_id, {})
-    return all(group.is_free_for(member, topic_id, index) for topic_id, indexes in target.items() for index in indexes)
+    return all(
+        group.is_free_for(member, topic_id, index)
+        for topic_id, indexes in target.items()
+        for index in indexes
+    )
 
 
 def heartbeat(

@@ -10,10 +10,6 @@ from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.consumer import membership, migration
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
-from minikafka.coordinators.group.modern.group_draft import GroupDraft
-from minikafka.coordinators.group.modern.heartbeat_validation import check_epoch
-from minikafka.coordinators.group.modern.member import CurrentAssignment
-from minikafka.coordinators.group.modern.membership import set_assignment
 from minikafka.coordinators.group.consumer.heartbeat_validation import (
     check_pattern,
     check_request,
@@ -21,6 +17,10 @@ from minikafka.coordinators.group.consumer.heartbeat_validation import (
 from minikafka.coordinators.group.consumer.member import (
     LEAVE_GROUP_STATIC_EPOCH,
 )
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.heartbeat_validation import check_epoch
+from minikafka.coordinators.group.modern.member import CurrentAssignment
+from minikafka.coordinators.group.modern.membership import set_assignment
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
     Assignment,
@@ -80,7 +80,11 @@ def heartbeat(
             request.group_id, draft.group.kind.heartbeat_interval_key
         ),
     )
-    if before is None or _is_full(request) or not member.assignment.has_same_partitions(before.assignment):
+    if (
+        before is None
+        or _is_full(request)
+        or not member.assignment.has_same_partitions(before.assignment)
+    ):
         response.assignment = _assignment(member)
     decision.answer(waiter, response)
 

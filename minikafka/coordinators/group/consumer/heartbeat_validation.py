@@ -5,7 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.consumer.member import LEAVE_GROUP_STATIC_EPOCH
-from minikafka.coordinators.group.modern.heartbeat_validation import JOIN_EPOCH, check_names, require
+from minikafka.coordinators.group.modern.heartbeat_validation import (
+    JOIN_EPOCH,
+    check_names,
+    require,
+)
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
@@ -13,7 +17,6 @@ from minikafka.regex.pattern import Pattern
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from minikafka.coordinators.group.consumer.member import ConsumerMember
     from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 _OWN_MEMBER_ID_SINCE = 1

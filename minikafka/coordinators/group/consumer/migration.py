@@ -51,7 +51,9 @@ _DOWNGRADE = ("DOWNGRADE", "BIDIRECTIONAL")
 # -- from classic to consumer ---------------------------------------------------------------------
 
 
-def upgrade(state: GroupsState, group: ClassicGroup, decision: Decision) -> GroupDraft[ConsumerGroup]:
+def upgrade(
+    state: GroupsState, group: ClassicGroup, decision: Decision
+) -> GroupDraft[ConsumerGroup]:
     """Make a classic group a consumer group: its members keep what they have.
 
     Whoever waits for a generation is told to join again. Raises KafkaError 69.
@@ -103,7 +105,9 @@ def _send_away(group: ClassicGroup, decision: Decision) -> None:
             decision.answer(sync_waiter, KafkaError(ErrorCode.REBALANCE_IN_PROGRESS))
 
 
-def _take_over(state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member) -> None:
+def _take_over(
+    state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
+) -> None:
     """A classic member with its subscription and its partitions, which are its target, too."""
     subscription = read_subscription(member.protocols[0][1])
     assert subscription is not None, "the group has been checked"

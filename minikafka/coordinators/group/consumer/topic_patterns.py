@@ -11,11 +11,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.consumer.group import ConsumerGroup
-from minikafka.coordinators.group.modern.membership import begin_epoch
-from minikafka.protocol.records.group.consumer_group_regular_expression_key import ConsumerGroupRegularExpressionKey
-from minikafka.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.coordinators.group.consumer.pattern_search import PatternSearch
+from minikafka.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.coordinators.group.modern.membership import begin_epoch
 from minikafka.coordinators.group.state import PATTERNS
+from minikafka.protocol.records.group.consumer_group_regular_expression_key import (
+    ConsumerGroupRegularExpressionKey,
+)
 from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
     ConsumerGroupRegularExpressionValue,
 )

@@ -17,7 +17,7 @@ Target: TypeAlias = dict[Source, list[int]]
 Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
 """Source -> partition -> the member epoch at which it was assigned."""
 
-_NO_PARTITIONS: Final[Partitions] = {}
+_NO_PARTITIONS: Final[Mapping[Source, Mapping[int, int]]] = {}
 
 
 def with_epochs(indexes: Sequence[int], epochs: Sequence[int] | None = None) -> dict[int, int]:

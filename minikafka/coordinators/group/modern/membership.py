@@ -53,7 +53,9 @@ def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
     return False
 
 
-def next_assignment(group: ModernGroup[Any], member: ModernMember, owned: Owned) -> CurrentAssignment:
+def next_assignment(
+    group: ModernGroup[Any], member: ModernMember, owned: Owned
+) -> CurrentAssignment:
     """A member's next step towards its target."""
     target = group.targets.get(member.member_id, {})
     is_free = partial(group.is_free_for, member)

@@ -38,7 +38,8 @@ def check_commit(
     if epoch == current.epoch:
         return
     if epoch > current.epoch or not all(
-        _assigned_at(member, group.source_of(topic, topic_id), index) <= epoch for topic, topic_id, index in partitions
+        _assigned_at(member, group.source_of(topic, topic_id), index) <= epoch
+        for topic, topic_id, index in partitions
     ):
         raise _stale(member)
 

@@ -94,6 +94,5 @@ def _owns_any(owned: Owned, partitions: Partitions) -> bool:
     if owned is None:
         return bool(partitions)
     return any(
-        not epochs.keys().isdisjoint(owned.get(source, ()))
-        for source, epochs in partitions.items()
+        not epochs.keys().isdisjoint(owned.get(source, ())) for source, epochs in partitions.items()
     )

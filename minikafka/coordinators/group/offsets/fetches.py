@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from minikafka.coordinators.group.modern.offset_validation import check_fetch
 from minikafka.protocol.errors import ErrorCode

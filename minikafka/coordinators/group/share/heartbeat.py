@@ -31,13 +31,15 @@ from minikafka.protocol.records.group.share_group_member_metadata_value import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from uuid import UUID
+
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.classic.member import Client
     from minikafka.coordinators.group.modern.member import ModernMember
-    from minikafka.coordinators.group.modern.reconciliation import Owned
     from minikafka.coordinators.group.state import GroupsState
 
-_OWNS_NOTHING: Final[Owned] = {}
+_OWNS_NOTHING: Final[Mapping[UUID, list[int]]] = {}
 """No member stands in another's way."""
 
 

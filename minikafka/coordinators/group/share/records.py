@@ -8,14 +8,22 @@ from minikafka.coordinators.group.modern.kind import GroupKind, RecordTypes
 from minikafka.coordinators.group.modern.member import CurrentAssignment, Target, with_epochs
 from minikafka.protocol.records.group import (
     share_group_current_member_assignment_key as current_key,
+)
+from minikafka.protocol.records.group import (
     share_group_current_member_assignment_value as current_value,
-    share_group_member_metadata_key as member_key,
-    share_group_member_metadata_value as member_value,
-    share_group_metadata_key as epoch_key,
-    share_group_metadata_value as epoch_value,
-    share_group_target_assignment_member_key as target_key,
+)
+from minikafka.protocol.records.group import share_group_member_metadata_key as member_key
+from minikafka.protocol.records.group import share_group_member_metadata_value as member_value
+from minikafka.protocol.records.group import share_group_metadata_key as epoch_key
+from minikafka.protocol.records.group import share_group_metadata_value as epoch_value
+from minikafka.protocol.records.group import share_group_target_assignment_member_key as target_key
+from minikafka.protocol.records.group import (
     share_group_target_assignment_member_value as target_value,
+)
+from minikafka.protocol.records.group import (
     share_group_target_assignment_metadata_key as target_epoch_key,
+)
+from minikafka.protocol.records.group import (
     share_group_target_assignment_metadata_value as target_epoch_value,
 )
 

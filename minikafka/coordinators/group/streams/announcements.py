@@ -1,4 +1,4 @@
-"""What all members of a streams group are told beside their tasks. As in Kafka, no record has it."""
+"""What all members of a streams group are told beside their tasks. No record has it."""
 
 from __future__ import annotations
 

@@ -83,12 +83,16 @@ def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[s
     """Give repartition topics the size of those that they are joined with. Raises _Misfit."""
     for subtopology in topology.subtopologies.values():
         for group in subtopology.copartition_groups:
-            topics = [subtopology.repartition_source_topics[i] for i in group.repartition_source_topics]
+            topics = [
+                subtopology.repartition_source_topics[i] for i in group.repartition_source_topics
+            ]
             fixed = [subtopology.source_topics[index] for index in group.source_topics]
             fixed += [topic.name for topic in topics if topic.partitions]
             if len(set(map(size_of, fixed))) > 1:
                 found = listing({f"{name}={size_of(name)}" for name in fixed})
-                raise _Misfit(f"Following topics do not have the same number of partitions: [{{{found}}}]")
+                raise _Misfit(
+                    f"Following topics do not have the same number of partitions: [{{{found}}}]"
+                )
             flexible = [topic.name for topic in topics if not topic.partitions]
             sizes.update(dict.fromkeys(flexible, max(map(size_of, fixed or flexible), default=0)))
 

@@ -63,7 +63,9 @@ def _topics(topics: Iterable[stored.TopicInfo], sizes: Mapping[str, int]) -> lis
             name=topic.name,
             partitions=sizes.get(topic.name, topic.partitions),
             replication_factor=topic.replication_factor,
-            topic_configs=[KeyValue(key=each.key, value=each.value) for each in topic.topic_configs],
+            topic_configs=[
+                KeyValue(key=each.key, value=each.value) for each in topic.topic_configs
+            ],
         )
         for topic in sorted(topics, key=lambda topic: topic.name)
     ]
@@ -80,7 +82,9 @@ def _member(group: StreamsGroup, member: ModernMember) -> Member:
         client_host=metadata.client_host,
         topology_epoch=metadata.topology_epoch,
         process_id=metadata.process_id,
-        user_endpoint=None if endpoint is None else Endpoint(host=endpoint.host, port=endpoint.port),
+        user_endpoint=None
+        if endpoint is None
+        else Endpoint(host=endpoint.host, port=endpoint.port),
         client_tags=[KeyValue(key=tag.key, value=tag.value) for tag in metadata.client_tags],
         assignment=_assignment(member.assignment.partitions),
         target_assignment=_assignment(group.targets.get(member.member_id, {})),

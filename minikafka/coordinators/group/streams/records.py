@@ -19,14 +19,24 @@ from minikafka.coordinators.group.modern.member import (
 )
 from minikafka.protocol.records.group import (
     streams_group_current_member_assignment_key as current_key,
+)
+from minikafka.protocol.records.group import (
     streams_group_current_member_assignment_value as current_value,
-    streams_group_member_metadata_key as member_key,
-    streams_group_member_metadata_value as member_value,
-    streams_group_metadata_key as epoch_key,
-    streams_group_metadata_value as epoch_value,
+)
+from minikafka.protocol.records.group import streams_group_member_metadata_key as member_key
+from minikafka.protocol.records.group import streams_group_member_metadata_value as member_value
+from minikafka.protocol.records.group import streams_group_metadata_key as epoch_key
+from minikafka.protocol.records.group import streams_group_metadata_value as epoch_value
+from minikafka.protocol.records.group import (
     streams_group_target_assignment_member_key as target_key,
+)
+from minikafka.protocol.records.group import (
     streams_group_target_assignment_member_value as target_value,
+)
+from minikafka.protocol.records.group import (
     streams_group_target_assignment_metadata_key as target_epoch_key,
+)
+from minikafka.protocol.records.group import (
     streams_group_target_assignment_metadata_value as target_epoch_value,
 )
 

@@ -79,7 +79,9 @@ class Topology:
         written = {name for each in subtopologies for name in each.repartition_sink_topics}
         failed = "Failed to compute number of partitions for all repartition topics"
         for each in subtopologies:
-            _require(bool(inputs(each)), f"No source topics found for subtopology {each.subtopology_id}")
+            _require(
+                bool(inputs(each)), f"No source topics found for subtopology {each.subtopology_id}"
+            )
             _check_copartition_groups(each)
             for topic in each.repartition_source_topics:
                 _require(topic.partitions >= 0, "Number of partitions must be at least 1.")

@@ -201,7 +201,7 @@ class ConsumerMember:
         client = Client("c", "/192.0.2.1", version)
         response = self.bench.ask(
             lambda waiter, decision, now: consumer_heartbeat(
- self.bench.shard.state, request, client, waiter, decision, now
+                self.bench.shard.state, request, client, waiter, decision, now
             )
         )
         if isinstance(response, KafkaError):
