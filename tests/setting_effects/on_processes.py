@@ -12,6 +12,7 @@ from setting_effects import (
     deployment,
     housekeeping,
     logs,
+    modern_groups,
     replicas,
     share_coordinator,
     share_leader,
@@ -28,6 +29,8 @@ RECONFIGURABLE = [
 CLUSTERS = {
     "coordinators": [
         coordinators.consumer_groups,
+        modern_groups.share_members,
+        modern_groups.streams_members,
         coordinators.classic_groups,
         coordinators.committed_offsets,
         coordinators.transactions_time_out_and_expire,
@@ -68,6 +71,8 @@ CLUSTERS = {
         *probes_of(topic_defaults).values(),
         logs.producer_expiration,
         coordinators.assignment_interval,
+        modern_groups.share_assignment_interval,
+        modern_groups.streams_assignment_interval,
         coordinators.unverified_transactions,
         connections.connections_per_address,
     ],
@@ -76,6 +81,7 @@ CLUSTERS = {
     "admission": [logs.cordoned_directories, connections.connection_rate],
     "housekeeping": [
         deployment.older_synonyms,
+        modern_groups.first_tasks_and_their_standbys,
         deployment.values_from_a_provider,
         housekeeping.disabled_cleaner,
         housekeeping.idle_logs_are_flushed,

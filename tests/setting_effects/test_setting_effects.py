@@ -18,6 +18,7 @@ from setting_effects import (
     deployment,
     housekeeping,
     logs,
+    modern_groups,
     replicas,
     share_coordinator,
     share_leader,
@@ -28,7 +29,14 @@ from setting_effects.on_processes import ALTERED_CLUSTERS, CLUSTERS, SIMULATED_O
 from setting_effects.probe import Trial, probes_of
 
 PROBES = probes_of(
-    connections, coordinators, logs, replicas, share_coordinator, share_leader, topic_defaults
+    connections,
+    coordinators,
+    logs,
+    modern_groups,
+    replicas,
+    share_coordinator,
+    share_leader,
+    topic_defaults,
 )
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)

@@ -69,7 +69,7 @@ OTHERS = {
 ELSEWHERE = {
     "config.providers",
     "cordoned.log.dirs",
-    "group.consumer.assignment.interval.ms",
+    *(f"group.{kind}.assignment.interval.ms" for kind in ("consumer", "share", "streams")),
     "listener.security.protocol.map",
     "listeners",
     "replica.alter.log.dirs.io.max.bytes.per.second",

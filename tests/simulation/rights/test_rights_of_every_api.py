@@ -4,6 +4,7 @@ A new API is covered by itself: it is asked about resources named `r` by a user 
 everything but one of the stated things. `CASES` has those for which that is not enough.
 """
 
+import asyncio
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -16,18 +17,22 @@ from simulation.rights.stage import CONTROLLER_LOGIN_PORT, acl, creating, simula
 from minikafka.api.served_apis import SERVED, SERVED_BY_CONTROLLER
 from minikafka.dispatch.handlers import Api, handles
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
+from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnTopic,
 )
+from minikafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.messages.share_fetch import ShareFetchRequest
+from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from minikafka.protocol.schema import fields_of
 from minikafka.records.builder import build_batch
 from minikafka.security.authorizer.rights import Right
+from minikafka.settings.presets import ALONE
 
 OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
 OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}  # they go by owner
@@ -87,7 +92,37 @@ _CLUSTER_OPERATIONS = {
     "include_cluster_authorized_operations": True,
     "shows": lambda answer: answer.cluster_authorized_operations,
 }
+_OF_OTHER_GROUPS = {key for key in SERVED if re.search("(SHARE|STREAMS)_GROUP_(?!STATE)", key.name)}
+_JOINS_STREAMS = {
+    "group_id": "streams",
+    "member_epoch": 0,
+    "rebalance_timeout_ms": 60_000,
+    **dict.fromkeys(("instance_id", "task_offsets", "task_end_offsets")),
+    **{f"{role}_tasks": [] for role in ("active", "standby", "warmup")},
+    "topology": streams.Topology(
+        subtopologies=[
+            streams.Subtopology(
+                source_topics=["r"],
+                # It is never created, so it is asked for again and again.
+                state_changelog_topics=[streams.TopicInfo(name="log", replication_factor=9)],
+            )
+        ]
+    ),
+}
 CASES = {
+    ApiKey.SHARE_GROUP_DESCRIBE: [case(Right.DESCRIBE_TOPIC, group_ids=["share"])],
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: [case(Right.READ_TOPIC, group_id="idle")],
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: [case(Right.READ_TOPIC, group_id="idle")],
+    ApiKey.STREAMS_GROUP_DESCRIBE: [case(Right.DESCRIBE_TOPIC, group_ids=["streams"])],
+    ApiKey.STREAMS_GROUP_HEARTBEAT: [
+        case(Right.DESCRIBE_TOPIC, **_JOINS_STREAMS),
+        case(
+            Right.CREATE_TOPIC,
+            Right.CREATE_IN_CLUSTER,
+            **_JOINS_STREAMS,
+            shows=lambda answer: "Unauthorized to CREATE" not in answer.status[-1].status_detail,
+        ),
+    ],
     ApiKey.PRODUCE: [
         case(Right.WRITE_TOPIC, acks=1),
         case(Right.WRITE_TOPIC, acks=1, version=12),
@@ -255,14 +290,29 @@ async def furnish(stage):
     await stage.grant(*(acl("alice", right, "*") for right in Right))
 
 
+async def furnish_other_groups(stage):
+    """The groups `share` and `streams`, which read `r`, and the empty share group `idle`."""
+    assert not (await stage.operate(AlterShareGroupOffsetsRequest(group_id="idle"))).error_code
+    joining = streams.StreamsGroupHeartbeatRequest(member_id="m", **_JOINS_STREAMS)
+    assert not (await stage.operate(joining)).error_code
+    worker = ShareGroupHeartbeatRequest(
+        group_id="share", member_id="m", subscribed_topic_names=["r"]
+    )
+    await stage.operate(worker)
+    await asyncio.sleep(5)  # virtual: the state of its partition is made
+    assert (await stage.operate(worker)).assignment.topic_partitions
+
+
 @pytest.mark.parametrize(
     ("key", "at_controller"),
     [place for place in APIS if place[0] not in OPEN_TO_ALL],
     ids=lambda value: value.name if isinstance(value, ApiKey) else ("broker", "controller")[value],
 )
-@simulated(settings={"delegation.token.secret.key": "key"})
+@simulated(settings={"delegation.token.secret.key": "key", **ALONE})
 async def test_each_stated_right_is_enforced(stage, key, at_controller):
     await furnish(stage)
+    if key in _OF_OTHER_GROUPS:
+        await furnish_other_groups(stage)
     topic_id = stage.image().topics["r"].topic_id
     alice = await stage.connect("alice", port=CONTROLLER_LOGIN_PORT if at_controller else None)
 

@@ -95,7 +95,8 @@ async def test_version_0_gets_a_member_id(ready: Any) -> None:
 async def test_a_cluster_without_the_feature(bare: Any) -> None:
     cluster = make_ready(bare, level=0)
     refused = await cluster.ask(heartbeat(), 1)
-    assert (refused.error_code, refused.error_message) == (ErrorCode.UNSUPPORTED_VERSION, None)
+    assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert refused.error_message.endswith("minikafka cluster features --upgrade group.version=1")
     described = await cluster.ask(ConsumerGroupDescribeRequest(group_ids=["g"]), 1)
     assert described.groups[0].error_code == ErrorCode.UNSUPPORTED_VERSION
 
