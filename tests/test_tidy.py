@@ -77,6 +77,7 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/broker/main.py", rules.imports, "run_command", "it prepares for the imports"),
     ("minikafka/broker/broker.py", rules.imports, "MetricsEndpoint", _OPTIONAL),
     ("minikafka/broker/process.py", rules.imports, "notifying_systemd", _OPTIONAL),
+    ("minikafka/broker/log_output.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/broker/banner.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/raft/election_state.py", rules.imports, "json", _OPTIONAL),
     ("minikafka/broker/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),

@@ -1,6 +1,6 @@
 """The command `minikafka-broker`: from arguments, file and environment to a running broker.
 
-Exit codes: 0 after SIGTERM or SIGINT, 1 when the broker cannot start or fails, 2 for wrong
+Exit codes: 0 after SIGTERM, SIGINT or SIGHUP, 1 when the broker cannot start or fails, 2 for wrong
 arguments or settings, 128 + number at a second signal.
 """
 
@@ -16,7 +16,8 @@ from minikafka.broker.banner import banner, ready_line
 from minikafka.broker.command_line import HELP, CommandLine, UsageError, parse_command_line
 from minikafka.broker.configuration import Loaded, load
 from minikafka.broker.configuration_files import read_properties
-from minikafka.broker.process import Announcement, run_broker, set_up_logging
+from minikafka.broker.log_output import set_up_logging
+from minikafka.broker.process import Announcement, run_broker
 from minikafka.log.checkpoints import META_PROPERTIES
 from minikafka.runtime.parent import parent_to_follow
 from minikafka.settings.broker import BrokerSettings
@@ -52,7 +53,7 @@ def run_command(words: Sequence[str]) -> int:
             require_allowed_urls(settings.originals, settings.system_properties)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
-        set_up_logging(settings.minikafka_log_level)
+        set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
         _warn_of_unknown(loaded)
         _warn_of_open_references(loaded)
         _warn_of_what_has_no_effect(settings)
@@ -67,7 +68,7 @@ def run_command(words: Sequence[str]) -> int:
 
 
 def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
-    if not line.json and (line.banner or sys.stdout.isatty()):
+    if not line.json and (line.banner or os.isatty(1)):
         return partial(banner, temporary=temporary)
     return ready_line if line.json or line.dev or line.port == "0" else None
 

@@ -19,13 +19,14 @@ a cluster of its own on port 9092 with its data in ./data.
   --banner               say on stdout where clients connect, also when it is no terminal
   --json                 say it as one line of JSON, when ready; the default with --dev or
                          --port 0 if stdout is no terminal
+  --log-format FORMAT    of the log on stderr: text, or json with one object on each line
   --exit-with-parent     stop when the process that has started it ends; the default with temporary
                          data, unless started in the background or with --no-exit-with-parent
   --version, --help
 
 Settings also come from the environment: KAFKA_LOG_RETENTION_MS=1000 is log.retention.ms=1000.
-Ends with 0 after SIGTERM or SIGINT, 1 when it cannot start or a disk fails, 2 on a wrong setting;
-a second signal ends it at once with 128 + its number.
+Ends with 0 after SIGTERM, SIGINT or SIGHUP, 1 when it cannot start or a disk fails, 2 on a wrong
+setting; a second SIGTERM or SIGINT ends it at once with 128 + its number.
 """
 
 
@@ -73,7 +74,7 @@ def parse_command_line(words: Sequence[str]) -> CommandLine:
             setattr(line, "help" if option == "-h" else option[2:], True)
         elif word in ("--exit-with-parent", "--no-exit-with-parent"):
             line.exit_with_parent = word == "--exit-with-parent"
-        elif option in ("--override", "--cluster-id", "--port", "--metrics-port"):
+        elif option in ("--override", "--cluster-id", "--log-format", "--port", "--metrics-port"):
             if not equals:
                 if not rest:
                     raise UsageError(f"{option} wants a value")
@@ -93,6 +94,8 @@ def parse_command_line(words: Sequence[str]) -> CommandLine:
 def _take(line: CommandLine, option: str, value: str) -> None:
     if option == "--override":
         line.overrides.append(value)
+    elif option == "--log-format":
+        line.overrides.append(f"minikafka.log.format={value}")
     elif option == "--cluster-id":
         line.cluster_id = value
     elif not value.isdecimal() or int(value) > 65535:

@@ -1,8 +1,8 @@
-"""A broker as a process: its event loop, its signals, its log on stderr, its end.
+"""A broker as a process: its event loop, its signals, its end.
 
-SIGTERM and SIGINT stop it cleanly (a start that is still under way is given up); a second one, a
-moment later, ends the process at once. What the operating system is asked for once in the life of a
-process is set here.
+SIGTERM, SIGINT and SIGHUP stop it cleanly (a start that is still under way is given up); a SIGTERM
+or SIGINT a moment later ends the process at once. What the operating system is asked for once in
+the life of a process is set here.
 """
 
 import asyncio
@@ -12,22 +12,24 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext
 from importlib.util import find_spec
 
 from minikafka import __version__
 from minikafka.broker.banner import Addresses, shown
 from minikafka.broker.broker import Broker
+from minikafka.broker.log_output import say
 from minikafka.broker.server import StartError
 from minikafka.extras import install_hint
 from minikafka.network.listeners import warn_of_unauthenticated
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.descriptors import METADATA_FILES, raise_descriptor_limit
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.runtime.parent import call_when_orphaned
+from minikafka.runtime.parent import call_when_orphaned, stop_signals
 from minikafka.settings.broker import BrokerSettings
 
 STOPPED, FAILED = 0, 1
@@ -49,17 +51,6 @@ _SAME_SIGNAL_S = 0.2
 _LOG = logging.getLogger("minikafka.broker")
 
 
-def set_up_logging(level: str) -> None:
-    """Lines on stderr as Kafka writes them: `[time] LEVEL text (logger)`."""
-    logging.addLevelName(logging.WARNING, "WARN")
-    handler = logging.StreamHandler(sys.stderr)
-    handler.setFormatter(logging.Formatter("[%(asctime)s] %(levelname)s %(message)s (%(name)s)"))
-    root = logging.getLogger()
-    root.addHandler(handler)
-    root.setLevel(level)
-    logging.getLogger("asyncio").setLevel(logging.WARNING)
-
-
 def run_broker(
     settings: BrokerSettings,
     *,
@@ -68,6 +59,9 @@ def run_broker(
     parent: int | None,
 ) -> int:
     """Runs one broker until a signal, a failure or the end of `parent`; returns the exit code."""
+    raise_descriptor_limit()
+    # A terminal with `stty tostop` would stop a background job at its first line.
+    signal.signal(signal.SIGTTOU, signal.SIG_IGN)
     with asyncio.Runner(loop_factory=_loop_factory(settings)) as runner:
         return runner.run(_serve(settings, cluster_id, announce, parent))
 
@@ -90,11 +84,12 @@ async def _serve(
     parent: int | None,
 ) -> int:
     stop_signal = _first_signal(parent)
+    disk = LocalDisk()
     broker = Broker(
         settings,
         cluster_id=cluster_id,
-        disk=LocalDisk(),
-        metadata_disk=LocalDisk("metadata"),
+        disk=disk,
+        metadata_disk=LocalDisk("metadata", METADATA_FILES, lender=disk),
         wall_clock=WallClock(),
         random=random_source(),
     )
@@ -132,7 +127,10 @@ async def _start_and_stop(
         _LOG.info("stops on %s", signal.Signals(stop_signal.result()).name)
         return STOPPED
     except StartError as error:
-        sys.stderr.write(f"minikafka-broker: {error}\n")
+        if settings.minikafka_log_format == "json":
+            _LOG.critical("cannot start: %s", error)
+        else:
+            say(sys.stderr, f"minikafka-broker: {error}")
         return FAILED
     finally:
         await broker.stop()
@@ -140,9 +138,9 @@ async def _start_and_stop(
 
 
 def _first_signal(parent: int | None) -> asyncio.Future[int]:
-    """Done with the number of the first SIGTERM or SIGINT; the second one ends the process.
+    """Done with the number of the first stop signal; the second one ends the process.
 
-    The end of the process `parent` counts as a first SIGHUP.
+    But SIGHUP does not, which a closed terminal sends twice. The end of `parent` counts as one.
     """
     loop = asyncio.get_running_loop()
     first: asyncio.Future[int] = loop.create_future()
@@ -153,7 +151,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
         if not first.done():
             first_at_s = loop.time()
             first.set_result(number)
-        elif loop.time() - first_at_s >= _SAME_SIGNAL_S:
+        elif number != signal.SIGHUP and loop.time() - first_at_s >= _SAME_SIGNAL_S:
             os._exit(128 + number)
 
     def on_orphaned() -> None:
@@ -162,7 +160,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
             on_signal(signal.SIGHUP)
 
     call_when_orphaned(parent, on_orphaned)
-    for number in (signal.SIGTERM, signal.SIGINT):
+    for number in stop_signals():
         loop.add_signal_handler(number, on_signal, number)
     return first
 
@@ -187,7 +185,7 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
         for user, mechanism in broker.quorum.image.scram_credentials:
             _LOG.info(
                 "Replayed UserScramCredentialRecord creating new entry for %s with mechanism %s.",
-                repr(user)[1:-1],  # on one line, whatever the name holds
+                user,
                 SCRAM_BY_NUMBER[mechanism].name.replace("-", "_"),
             )
     if settings.is_broker:
@@ -200,12 +198,11 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
             (f"{shown(host)}:{port}" for _, host, port in broker.metrics_addresses), None
         )
         text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
-        with suppress(BrokenPipeError):  # nobody wants to know
-            os.write(sys.stdout.fileno(), os.fsencode(text + "\n"))
+        say(sys.stdout, text)
 
 
 def _tune_garbage_collector() -> None:
     """What the start has made stays for good: the collector never needs to visit it."""
     gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS, 50, 20)
+    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # a pass over the middle generation stays short
     gc.enable()

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from minikafka.api.served_apis import SERVED
 from minikafka.broker.assignments_manager import AssignmentsManager
 from minikafka.broker.dynamic_listeners import DynamicListeners
+from minikafka.broker.image_log import log_delta
 from minikafka.broker.lifecycle import BrokerLifecycleManager
 from minikafka.broker.replication import start_replication
 from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
@@ -116,6 +117,7 @@ class BrokerServer:
         await _unless_failed(failed, lifecycle.register(self.listeners.advertised()))
         self._status.enter(Phase.RECOVERING)
         replicas = self._logs.load(quorum.image)
+        quorum.on_publish(self._log_changes)
         quorum.on_publish(replicas.publish)
         self._dynamic_config.follow(self._limit_connections)
         dynamic_listeners = DynamicListeners(self.listeners, lifecycle, self._scope)
@@ -184,6 +186,10 @@ class BrokerServer:
         self.listeners.reconfigure(settings)
         if settings.max_connections_per_ip_overrides:
             self._scope.spawn(self.listeners.resolve_hosts(), "find hosts")
+
+    def _log_changes(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        if not self._quorum.is_leader:
+            log_delta(self._settings.node_id, image, delta)
 
     def _publish_quotas(self, image: MetadataImage, delta: MetadataDelta) -> None:
         if delta.security_changed:

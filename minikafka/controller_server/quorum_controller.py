@@ -15,6 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.controller.commands import COMMANDS, require_rights, timeout_ms
 from minikafka.controller.decision import ControllerRequestContext
+from minikafka.controller_server.change_log import (
+    cause_of,
+    describe_changes,
+    log_changes,
+    periodic_cause,
+)
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.storage import StorageError, read_bootstrap
 from minikafka.quotas.lookup import CONTROLLER_MUTATION_RATE
@@ -85,7 +91,9 @@ class QuorumController:
         """All of the log has been replayed; a new log gets its first records."""
         try:
             bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
-            self._append(self._controller.activate(bootstrap, self._now_ms()))
+            self._append(
+                self._controller.activate(bootstrap, self._now_ms()), "by the first controller"
+            )
         except (KafkaError, OSError, StorageError) as error:
             self._scope.spawn(fail_with(error), ACTIVATE_TASK)
             return
@@ -106,7 +114,8 @@ class QuorumController:
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> None:
         """The process of this epoch has ended: fence it now."""
         if self._is_active:
-            self._try_append(self._controller.fence_dead_broker(broker_id, broker_epoch))
+            decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
+            self._try_append(decision, f"the process of broker {broker_id} has ended")
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
@@ -122,7 +131,7 @@ class QuorumController:
                     wall_ms=self._quorum.wall_clock.now_ms(),
                 )
                 is_more = decision.response
-                if not self._try_append(decision):
+                if not self._try_append(decision, periodic_cause(decision.records)):
                     await asyncio.sleep(MAX_WAIT_S)
                     break
 
@@ -132,11 +141,11 @@ class QuorumController:
         others = (broker_id for broker_id in self._controller.image.brokers if broker_id != own_id)
         return len(self._quorum.node.voters) > 1 or next(others, None) is not None
 
-    def _try_append(self, decision: Decision[Any]) -> bool:
+    def _try_append(self, decision: Decision[Any], cause: str) -> bool:
         """Append what no request has asked for; False: it failed, and is decided anew later."""
         try:
             if decision.records:
-                self._append(decision)
+                self._append(decision, cause)
         except KafkaError as error:
             _LOG.warning("the periodic tasks are put off: %s", error)
             return False
@@ -173,7 +182,7 @@ class QuorumController:
         context = ControllerRequestContext(version, self._now_ms(), caller, quota, wall_ms)
         decision = self._controller.decide(request, context)
         try:
-            offset = self._append(decision)
+            offset = self._append(decision, cause_of(request, client_id, caller))
         except OSError as error:  # this node ends with its metadata log
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller()) from error
         await self._committed(offset, limit_ms)
@@ -198,8 +207,14 @@ class QuorumController:
             return "No controller appears to be active."
         return f"The active controller appears to be node {leader_id}."
 
-    def _append(self, decision: Decision[Any]) -> int:
-        """Append the decision's records; the offset whose commit releases its response."""
+    def _append(self, decision: Decision[Any], cause: str) -> int:
+        """Append and log the decision's records; the offset whose commit releases the response."""
+        lines = describe_changes(self._controller.image, decision.records)
+        offset = self._write(decision)
+        log_changes(lines, cause)
+        return offset
+
+    def _write(self, decision: Decision[Any]) -> int:
         records = decision.records
         if decision.kraft_version is not None:
             if records:

@@ -45,6 +45,7 @@ class ControllerServer:
         self._scope = scope
         self.controller = QuorumController(controller, quorum, storage, disk, scope)
         self.listeners = Listeners(settings, security)
+        self.listeners.descriptor_quota.is_beside_broker = settings.is_broker
         self._liveness = BrokerLiveness(
             node_id=settings.node_id,
             listener_name=settings.inter_broker_listener_name,

@@ -96,6 +96,11 @@ class NodeContext:
         connection = self.exchange.connection
         return Caller(connection.principal, connection.peer[0], self.services.authorizer)
 
+    @property
+    def who(self) -> str:
+        """The client, as the log names one who changes something."""
+        return f"{self.principal} from {self.client_host}, client {self.client_id}"
+
     async def ask_controller(self, request: Message) -> Message:
         """Have the active controller decide a client's request."""
         return await self.services.controller.handle(

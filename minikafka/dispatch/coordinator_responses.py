@@ -5,15 +5,33 @@ Nothing here waits: the coordinator calls what is handed to it with the request.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import Refusal, respond
 from minikafka.dispatch.long_responses import respond_in_slices
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.types import Message, Struct
 from minikafka.runtime.slices import Steps
+
+logger = logging.getLogger("minikafka.coordinators")
+
+_FENCED: Final = frozenset(
+    (ErrorCode.FENCED_INSTANCE_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.PRODUCER_FENCED)
+)
+
+
+def _log_fenced(context: RequestContext, request: Any, error: KafkaError) -> None:
+    if error.code is ErrorCode.PRODUCER_FENCED:
+        line = "transactional id %s: a producer of client %s is fenced: %s"
+        logger.info(line, request.transactional_id, context.client_id, error)
+    else:
+        line = "group %s: member %s of client %s is fenced: %s"
+        logger.info(
+            line, request.group_id, getattr(request, "member_id", ""), context.client_id, error
+        )
 
 
 class PendingResponse:
@@ -32,6 +50,8 @@ class PendingResponse:
 
     def fail(self, error: KafkaError) -> None:
         """Send the refusal."""
+        if error.code in _FENCED:
+            _log_fenced(self._context, self._request, error)
         refusal = self._refusal(self._context, self._request, error)
         assert refusal is not None, "coordinators always answer"
         self._context.send_response(refusal)

@@ -4,7 +4,7 @@ Segment, indexes, leader epochs and producer state follow each batch in the same
 """
 
 from minikafka.log.batches import with_time
-from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_disk_full
+from minikafka.log.errors import BatchAroundStartError, OffsetGapError, is_shortage
 from minikafka.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.log.log_state import LogState
 from minikafka.log.markers import read_marker
@@ -154,7 +154,7 @@ class LogAppender:
             try:
                 index.append(self._producers.transactions.aborted_entry(completed))
             except OSError as error:
-                if not is_disk_full(error):
+                if not is_shortage(error):
                     raise
                 # The marker is in the log, and the index knows: its file follows with the flush.
             self._unflushed.add(index.path)

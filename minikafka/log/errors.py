@@ -3,6 +3,7 @@
 from errno import EDQUOT, ENOSPC
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.descriptors import lacks_descriptors
 
 
 class CorruptLogError(KafkaError):
@@ -46,6 +47,6 @@ class BatchAroundStartError(Exception):
         self.base_offset = base_offset
 
 
-def is_disk_full(error: OSError) -> bool:
-    """Whether there is merely no room: nothing is damaged, and it goes on when there is again."""
-    return error.errno in (ENOSPC, EDQUOT)
+def is_shortage(error: OSError) -> bool:
+    """Whether there is merely no room or no descriptor: nothing is damaged, and it passes."""
+    return error.errno in (ENOSPC, EDQUOT) or lacks_descriptors(error)

@@ -214,6 +214,7 @@ class PartitionLog:
         if offset < segments.base_offsets[0]:
             self.truncate_fully_and_start_at(offset)
             return
+        self._require_descriptor()
         self.log_end_offset = segments.truncate(offset)
         # Until these are durable, a loss of power may bring back what was truncated.
         self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
@@ -234,6 +235,7 @@ class PartitionLog:
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Delete everything and begin anew at `offset`, as after a snapshot of the leader's."""
+        self._require_descriptor()
         self.segments.start_anew(offset)
         self.log_start_offset = self.log_end_offset = self.recovery_point = offset
         self.leader_epochs.clear()
@@ -241,6 +243,10 @@ class PartitionLog:
         self._snapshots.delete_above(-1)
         self.producers.clear()
         self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
+
+    def _require_descriptor(self) -> None:
+        """Fail for want of one before a truncation, not in its middle: one is all that it needs."""
+        self._disk.listdir(self.directory)
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
         """Apply retention; returns how many segments went. Their files go with `segments.purge`."""

@@ -152,20 +152,29 @@ class Segment:
     def load_timestamps(self) -> None:
         """Set `largest` and `first_timestamp`, from the time index and the first batch."""
         if not self.has_timestamps:
-            self.has_timestamps = True
-            timestamp, relative_offset = self.time_index.last()
-            self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
-            if timestamp >= 0 and not has_time(self, self.largest):
-                self.rebuild_indexes(f"no batch of time {timestamp} at {self.largest.offset}")
-                return
-            for position, header in self.headers():
-                if position == 0:
-                    self.first_timestamp = header.max_timestamp
-                if timestamp >= 0:
-                    break
-                # Without entries in the time index Kafka goes by the file's age, this by headers.
-                if header.max_timestamp > self.largest.timestamp and is_expressible(self, header):
-                    self.largest = TimeEntry(header.max_timestamp, header.last_offset)
+            self._read_timestamps()
+            self.has_timestamps = True  # not before: there may be no descriptor to read by
+
+    def _read_timestamps(self) -> None:
+        timestamp, relative_offset = self.time_index.last()
+        self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
+        if timestamp >= 0 and not has_time(self, self.largest):
+            self.rebuild_indexes(f"no batch of time {timestamp} at {self.largest.offset}")
+            return
+        for position, header in self.headers():
+            if position == 0:
+                self.first_timestamp = header.max_timestamp
+            if timestamp >= 0:
+                break
+            # Without entries in the time index Kafka goes by the file's age, this by headers.
+            if header.max_timestamp > self.largest.timestamp and is_expressible(self, header):
+                self.largest = TimeEntry(header.max_timestamp, header.last_offset)
+
+    def load_for_appending(self) -> None:
+        """Read all that an append will need: behind a batch that is written nothing may fail."""
+        self.load_timestamps()
+        self._index, self._time_index = self.index, self.time_index
+        self.transaction_index.entries()
 
     def reset_indexes(self, first_timestamp: int = NO_TIMESTAMP) -> None:
         """Start both indexes and the timestamps anew, for a segment that is empty or re-read."""
@@ -181,6 +190,7 @@ class Segment:
         """Make both indexes anew from the batch headers; they are written at the next close."""
         _LOG.error("%s: rebuilding the index: %s", self.files.path(INDEX_SUFFIX), reason)
         size = self.size
+        self.file.fileno()  # without a descriptor it must fail before the indexes are emptied
         self.reset_indexes()
         self.size = 0
         try:

@@ -172,7 +172,7 @@ class LogSegments:
         if not active.size:
             return last_offset > active.last_offset_limit
         if active.roll_at == ROLL_TIME_UNKNOWN:
-            active.load_timestamps()
+            active.load_for_appending()
             self.set_roll_limits(active.first_timestamp)
         return not self.has_room(header.max_timestamp, last_offset, size, wall_ms)
 

@@ -7,6 +7,7 @@ from typing import Final
 from minikafka.network.connection import Connection
 from minikafka.network.connection_quotas import ConnectionQuotas
 from minikafka.network.mute_state import NOT_ADMITTED
+from minikafka.network.port import Port
 
 WAITING_MAX: Final = 500
 """Connections that one listener keeps waiting; more are closed, and their clients try again.
@@ -29,7 +30,7 @@ class Acceptor:
         enter: Callable[[Connection], None],
     ) -> None:
         self.name = name
-        self.ports: dict[int, asyncio.Server] = {}
+        self.ports: dict[int, Port] = {}
         self.waiting: dict[Connection, None] = {}
         self._quotas = quotas
         self._enter = enter

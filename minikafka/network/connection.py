@@ -49,7 +49,7 @@ class Connection(asyncio.BufferedProtocol):
     """A connection accepted by `Server`; `ClientConnection` is what requests may use of it.
 
     With TLS its transport is a `TlsTransport`.
-    `quiet_since` belongs to the server's look for idle connections.
+    `quiet_since` and `was_answered` belong to the server's look for idle connections.
     """
 
     __slots__ = (
@@ -67,6 +67,7 @@ class Connection(asyncio.BufferedProtocol):
         "responses",
         "security",
         "sender",
+        "was_answered",
     )
 
     _transport: asyncio.Transport
@@ -82,6 +83,7 @@ class Connection(asyncio.BufferedProtocol):
         self.peer: tuple[str, int] = ("?", 0)
         self.principal = ANONYMOUS
         self.quiet_since = 0.0
+        self.was_answered = False
         self._server = server
         self._on_lost: tuple[Callable[[], None], ...] = ()
         self.mute_state = MuteState()
@@ -175,6 +177,7 @@ class Connection(asyncio.BufferedProtocol):
     def was_active(self) -> bool:
         """Whether the peer has sent or taken anything since the last call."""
         active = self.receiver.active or self.sender.active
+        self.was_answered |= self.sender.active
         self.receiver.active = self.sender.active = False
         return active
 

@@ -55,6 +55,7 @@ class Listeners:
         self.configured: dict[str, Listener] = {}
         self._server = Server(network_limits(settings), _too_early)
         self.connection_quotas = self._server.quotas
+        self.descriptor_quota = self._server.descriptors
 
     @property
     def addresses(self) -> list[Address]:

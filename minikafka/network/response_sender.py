@@ -27,6 +27,7 @@ from minikafka.network.region_sender import (
     should_sendfile,
 )
 from minikafka.runtime.buffers import Buffer
+from minikafka.runtime.descriptors import descriptor_shares
 from minikafka.runtime.disk import FileRegion
 
 logger = logging.getLogger(__name__)
@@ -123,12 +124,13 @@ class ResponseSender:
         self.flush()
         transport = self.transport
         sender: RegionSender | None = None
-        if should_sendfile(self._send_path, size, transport, parts):
-            try:
-                self._duplicate = self._duplicate or transport.get_extra_info("socket").dup()
-                sender = SendfileSender(transport, self._duplicate, framed, self.pump)
-            except OSError as error:
-                self._refuse_sendfile(error)  # no descriptor is left for the duplicate
+        try:
+            if should_sendfile(self._send_path, size, transport, parts):
+                self._duplicate = self._duplicate or _duplicate_socket(transport)
+                if self._duplicate is not None:
+                    sender = SendfileSender(transport, self._duplicate, framed, self.pump)
+        except OSError as error:
+            self._refuse_sendfile(error)  # no descriptor is left
         self._start(
             sender or WriteSender(transport, framed, self._is_write_paused, self._pump_soon)
         )
@@ -183,3 +185,12 @@ class ResponseSender:
             sender.close()
         if self._duplicate is not None:
             self._duplicate.close()
+
+
+def _duplicate_socket(transport: asyncio.BaseTransport) -> socket | None:
+    """None beyond the share of duplicates: a new descriptor has the lowest number that is free."""
+    duplicate: socket = transport.get_extra_info("socket").dup()
+    if duplicate.fileno() < descriptor_shares().duplicates:
+        return duplicate
+    duplicate.close()
+    return None

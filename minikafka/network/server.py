@@ -1,23 +1,24 @@
 """Listeners, and what all connections of a server share."""
 
 import asyncio
-import errno
 import logging
-from collections.abc import Callable
 from functools import partial
 from typing import Final
 
 from minikafka.network.acceptor import WAITING_MAX, Acceptor
 from minikafka.network.connection import Connection
 from minikafka.network.connection_quotas import ConnectionQuotas
+from minikafka.network.descriptor_quota import DescriptorQuota
 from minikafka.network.exchange import Serve
 from minikafka.network.handshakes import Handshakes
 from minikafka.network.limits import NetworkLimits
 from minikafka.network.memory_pool import MemoryPool
 from minikafka.network.mute_state import NOT_ADMITTED
+from minikafka.network.port import Port, bind
 from minikafka.network.request_receiver import RequestReceiver
 from minikafka.network.sasl_gate import PendingLogins
 from minikafka.network.tls_transport import TlsTransport
+from minikafka.runtime.tasks import yield_to_loop
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger(__name__)
@@ -27,7 +28,6 @@ _CHECK_MS_MAX: Final = 30_000
 _SHORTAGE_CHECK_MS: Final = 1_000
 _SHORTAGE_IDLE_MS: Final = 10_000
 _OVERDRAFT_BYTES_PER_MS: Final = 256
-_SAME_PORT_TRIES: Final = 10
 
 
 class Server:
@@ -45,7 +45,8 @@ class Server:
     size at 256 KB/s in all.
 
     **Too many connections.** `quotas` decides, see there. `connections` are those that were let in;
-    others wait at their `Acceptor`, or to be closed.
+    others wait at their `Acceptor`, or to be closed. Before any of that, `descriptors` says whether
+    one may be accepted at all.
 
     **TLS** lies below the connection, and begins its handshake when that is let in.
     """
@@ -60,6 +61,7 @@ class Server:
         self.logins = PendingLogins(self.loop)
         self._handshakes = Handshakes(self.loop)
         self.connections: dict[Connection, None] = {}
+        self.descriptors = DescriptorQuota(self.connections, self.quotas, self._count_sockets)
         self.refused_count = 0
         self.idle_closed_count = 0
         self._acceptors: dict[str, Acceptor] = {}
@@ -88,37 +90,27 @@ class Server:
         taken, and clients are refused until `accept()`. Raises OSError.
         """
         new_connection = partial(self._new_connection, name, security)
-        try:
-            listener = await self._bind(new_connection, host, port, accept)
-        except OSError as error:
-            if host or error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
-                raise
-            listener = await self._bind(new_connection, "0.0.0.0", port, accept)  # no IPv6 here
+        taken = Port(name, await bind(new_connection, host, port), new_connection, self.descriptors)
+        if accept:
+            await taken.start(self.limits.listen_backlog)
         acceptor = self._acceptors.get(name)
         if acceptor is None:
             acceptor = self._acceptors[name] = Acceptor(name, self.quotas, self._enter_late)
             self.quotas.listeners.add(name)
-        bound_port = _ports(listener)[0]
-        acceptor.ports[bound_port] = listener
+        acceptor.ports[taken.number] = taken
         if self._idle_check_timer is None:
             self._schedule_idle_check()
-        return bound_port
+        return taken.number
 
     async def accept(self) -> None:
-        """Let clients in on the ports that `listen` has only taken.
-
-        Raises OSError if another process listens there by now: with SO_REUSEADDR both can bind.
-        """
+        """Let clients in on the ports that `listen` has only taken. Raises OSError."""
         for acceptor in list(self._acceptors.values()):
-            for port, listener in list(acceptor.ports.items()):
-                await listener.start_serving()
-                if _has_closed_socket(listener):  # uvloop closes the socket and raises nothing
-                    raise OSError(errno.EADDRINUSE, f"port {port} is already in use")
+            for port in list(acceptor.ports.values()):
+                await port.start(self.limits.listen_backlog)
 
     def bound_hosts(self, name: str) -> list[str]:
         """The addresses that a listener's sockets have."""
-        ports = self._acceptors[name].ports.values()
-        return [sock.getsockname()[0] for listener in ports for sock in listener.sockets]
+        return [host for port in self._acceptors[name].ports.values() for host in port.hosts]
 
     def close_port(self, name: str, port: int) -> None:
         """Take no more connections there; those that came by it stay."""
@@ -135,33 +127,11 @@ class Server:
             if connection.listener == name:
                 connection.drain()
 
-    async def _bind(
-        self, new_connection: Callable[[], asyncio.BaseProtocol], host: str, port: int, accept: bool
-    ) -> asyncio.Server:
-        """With port 0 a loop chooses a port for each address family: insist on one for all."""
-        wanted = port
-        for attempt in range(_SAME_PORT_TRIES):
-            try:
-                listener = await self.loop.create_server(
-                    new_connection,
-                    host or None,
-                    wanted,
-                    backlog=self.limits.listen_backlog,
-                    start_serving=accept,
-                )
-            except OSError as error:
-                if wanted == port or error.errno != errno.EADDRINUSE:
-                    raise
-                wanted = port
-                continue
-            ports = _ports(listener)
-            if len(set(ports)) == 1:
-                return listener
-            listener.close()
-            wanted = ports[attempt % len(ports)]
-        raise OSError(errno.EADDRINUSE, f"no port is free on all addresses of {host!r}")
-
     # --- connections
+
+    def _count_sockets(self) -> int:
+        waiting_count = sum(len(acceptor.waiting) for acceptor in self._acceptors.values())
+        return len(self.connections) + len(self._throttled) + waiting_count
 
     def _new_connection(self, name: str, security: ListenerSecurity) -> asyncio.BaseProtocol:
         connection = Connection(self, name, security)
@@ -263,6 +233,8 @@ class Server:
                 logger.info("%d connections are still busy and closed now", busy_count)
         self.close()
         await self._until_empty()
+        while self.descriptors.arriving:  # they are refused as they come
+            await yield_to_loop()
 
     async def _until_empty(self) -> None:
         if self.connections:
@@ -338,12 +310,3 @@ class Server:
             allowed_ms = _SHORTAGE_IDLE_MS + owner.buffer_bytes / _OVERDRAFT_BYTES_PER_MS
             if now - self._overdraft[1] >= allowed_ms / 1000:
                 owner.abort_slow_request()
-
-
-def _has_closed_socket(listener: asyncio.Server) -> bool:
-    """Simulated sockets have no descriptor, and never close by themselves."""
-    return any(hasattr(sock, "fileno") and sock.fileno() < 0 for sock in listener.sockets)
-
-
-def _ports(listener: asyncio.Server) -> list[int]:
-    return [sock.getsockname()[1] for sock in listener.sockets]

@@ -17,7 +17,7 @@ from random import Random
 from uuid import UUID
 
 from minikafka.log.directory import LogDirectory
-from minikafka.log.errors import is_disk_full
+from minikafka.log.errors import is_shortage
 from minikafka.log.partition_log import PartitionLog
 from minikafka.metadata.delta import MetadataDelta
 from minikafka.metadata.image import MetadataImage, PartitionImage, TopicImage
@@ -202,7 +202,7 @@ class ReplicaManager:
         try:
             log = logs.open_log(directory, topic, index, self._configs.of(topic.name))
         except OSError as error:
-            (self._without_room if is_disk_full(error) else self._offline)[key] = None
+            (self._without_room if is_shortage(error) else self._offline)[key] = None
             self.directory_failed(directory, error)
             return
         partition = Partition(self._node_id, topic.name, topic.topic_id, index, log)
@@ -299,7 +299,7 @@ class ReplicaManager:
         """Take a directory offline with every partition in it, unless it is merely full."""
         if directory not in self.log_manager.online_directories:
             return
-        if is_disk_full(error):
+        if is_shortage(error):
             self._full_directories.add(directory, error)
             return
         logger.error("log directory %s is offline: %s", directory.path, error)

@@ -7,7 +7,8 @@ file system; the simulation plays the same interface with latencies, torn writes
 A `FileRegion` is how file bytes travel to a socket without being read first: a value (file,
 position, size) that pins its file. A pinned file may be closed, renamed or unlinked under it; its
 descriptor lives until the last pin is released. If the file is *truncated* below the end of a
-region, the bytes are gone and `intact` says so: whoever sends the region must give up.
+region, or closed after it had to give its descriptor to another, the bytes are gone and `intact`
+says so: whoever sends the region must give up.
 """
 
 from collections.abc import Sequence
@@ -24,7 +25,7 @@ class Pinnable(Protocol):
         ...
 
     def fileno(self) -> int | None:
-        """The descriptor for sendfile, valid while pinned; None where there is none."""
+        """The descriptor for sendfile, to be used at once; None where there is none."""
         ...
 
     def is_intact(self, mark: int, end: int) -> bool:

@@ -3,6 +3,9 @@
 Everything is a plain system call on the loop's thread except what waits for the platter: fsync and
 atomic replacement go to one thread that the disk owns, removal to another (each started on first
 use). A host whose flushes must not queue behind others' takes a `LocalDisk` of its own.
+
+When the process has no descriptor left, an open file gives its own back. If none can, a call on the
+loop fails with EMFILE or ENFILE, and one in a thread waits (ADR 42).
 """
 
 import asyncio
@@ -12,10 +15,12 @@ from concurrent.futures import Executor
 from contextlib import suppress
 from fcntl import LOCK_EX, LOCK_NB, flock
 from functools import partial
-from resource import RLIMIT_NOFILE, getrlimit
 from threading import Lock as ThreadLock
+from time import sleep
 
+from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
+from minikafka.runtime.fsync import sync, sync_if_there, sync_path
 from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles
 from minikafka.runtime.tasks import yield_to_loop
 
@@ -23,6 +28,7 @@ _SYNC_ALL_FROM = 64
 """From this many files on, one sync(2) goes ahead: fsync then finds nothing left to write, ..."""
 _SYNCS_AT_ONCE = 8
 """... and so many run side by side: each waits for the device's cache, which they share."""
+_DESCRIPTOR_WAIT_S = 0.02
 
 
 class LocalLock:
@@ -41,10 +47,15 @@ class LocalLock:
 
 
 class _Thread:
-    """Does blocking work in the order of the calls; started by the first."""
+    """Does blocking work in the order of the calls; started by the first.
 
-    def __init__(self, name: str) -> None:
+    Work that finds no descriptor is done again, after `on_lack` was called in the loop.
+    """
+
+    def __init__(self, name: str, on_lack: Callable[[], object]) -> None:
         self._name = name
+        self._on_lack = on_lack
+        self._is_closing = False
         self._executor: Executor | None = None
 
     async def run(self, work: Callable[..., None], *arguments: object) -> None:
@@ -52,34 +63,63 @@ class _Thread:
             from concurrent.futures import ThreadPoolExecutor  # costs start-up time
 
             self._executor = ThreadPoolExecutor(1, thread_name_prefix=self._name)
-        await asyncio.get_running_loop().run_in_executor(self._executor, work, *arguments)
+        loop = asyncio.get_running_loop()
+        await loop.run_in_executor(self._executor, self._do, loop, work, arguments)
+
+    def _do(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        work: Callable[..., None],
+        arguments: Sequence[object],
+    ) -> None:
+        while True:
+            try:
+                return work(*arguments)
+            except OSError as error:
+                if self._is_closing or not lacks_descriptors(error):
+                    raise
+            loop.call_soon_threadsafe(self._on_lack)
+            sleep(_DESCRIPTOR_WAIT_S)
 
     def close(self) -> None:
         if self._executor is not None:
+            self._is_closing = True
             self._executor.shutdown(wait=True)
+            self._is_closing = False
             self._executor = None
 
 
 class LocalDisk:
     """`Disk` by `os`; see the module. `name` names its threads.
 
-    At most `open_files_max` descriptors are kept (default: half of what the process may have).
+    At most `open_files_max` descriptors are kept (default: the share of log files). In a lack of
+    descriptors it is the files of `lender` that give theirs back, if there is one.
     A disk that is not `durable` skips every fsync: for data that need not outlive the machine.
     """
 
     def __init__(
-        self, name: str = "disk", open_files_max: int | None = None, *, durable: bool = True
+        self,
+        name: str = "disk",
+        open_files_max: int | None = None,
+        *,
+        durable: bool = True,
+        lender: "LocalDisk | None" = None,
     ) -> None:
         if open_files_max is None:
-            # Half of what the process may have; sockets want descriptors as well.
-            open_files_max = max(64, min(getrlimit(RLIMIT_NOFILE)[0], 1 << 20) // 2)
+            open_files_max = descriptor_shares().log_files
+
+        def free_descriptor() -> None:
+            self._open_files.lender.give_one_back()
+
         self._durable = durable
+        self._flusher = _Thread(f"minikafka-{name}", free_descriptor)
+        self._remover = _Thread(f"minikafka-{name}-removal", free_descriptor)
         self._sync_in_thread: InThread = self.in_thread if durable else lambda *_: yield_to_loop()
         self._open_files = OpenFiles(open_files_max, self._sync_in_thread)
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
-        self._flusher = _Thread(f"minikafka-{name}")
-        self._remover = _Thread(f"minikafka-{name}-removal")
-        self._replacing = ThreadLock()
+        self._open_files.lender = (lender or self)._open_files
+        self._with_descriptor = self._open_files.with_descriptor
+        self._replace_durably = partial(_write_anew_alone, ThreadLock(), durable=durable)
 
     # -- files ----------------------------------------------------------------------------------
 
@@ -87,38 +127,29 @@ class LocalDisk:
         """The file at `path`, created empty if need be."""
         if not create:
             return self._new_file(path, os.stat(path).st_size)
-        self._open_files.make_room()
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        fd = self._open_files.open(path, os.O_CREAT)
         file = self._new_file(path, os.fstat(fd).st_size)
         file.adopt(fd)
         return file
 
     def read_bytes(self, path: str) -> bytes:
         """The whole content of a small file."""
-        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            parts = []
-            while part := os.read(fd, 1 << 20):
-                parts.append(part)
-            return b"".join(parts)
-        finally:
-            os.close(fd)
+        return self._with_descriptor(_read_bytes, path)
 
     def replace(self, path: str, data: bytes) -> None:
         """Write `path` anew, atomic for those who look.
 
         Not for files that `replace_atomically` writes: this does not wait for the disk's thread.
         """
-        _write_anew(path, data, durable=False)
+        self._with_descriptor(partial(_write_anew, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Write `path` anew; durable on return. Blocks: for start and stop only."""
-        with self._replacing:
-            _write_anew(path, data, durable=self._durable)
+        self._with_descriptor(self._replace_durably, path, data)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Write `path` anew in the disk's thread; durable on return."""
-        await self.in_thread(self.replace_atomically_now, path, data)
+        await self.in_thread(self._replace_durably, path, data)
 
     # -- names ----------------------------------------------------------------------------------
 
@@ -132,11 +163,11 @@ class LocalDisk:
 
     def listdir(self, path: str) -> list[str]:
         """Names in a directory, sorted."""
-        return sorted(os.listdir(path))
+        return sorted(self._with_descriptor(os.listdir, path))
 
     def scan(self, path: str) -> list[FileStatus]:
         """Names in a directory with their status, sorted by name."""
-        with os.scandir(path) as entries:
+        with self._with_descriptor(os.scandir, path) as entries:
             found = [_status(entry.name, entry.stat()) for entry in entries]
         found.sort(key=lambda status: status.name)
         return found
@@ -184,12 +215,12 @@ class LocalDisk:
 
     async def fsync_dir(self, path: str) -> None:
         """Make the names in a directory durable."""
-        await self._sync_in_thread(_sync_directory, path)
+        await self._sync_in_thread(sync_path, path)
 
     def fsync_dir_now(self, path: str) -> None:
         """Make the names in a directory durable. Blocks: for start and stop only."""
         if self._durable:
-            _sync_directory(path)
+            self._with_descriptor(sync_path, path)
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
         """Make these files and the directories that hold them durable."""
@@ -198,7 +229,7 @@ class LocalDisk:
     def sync_paths_now(self, paths: Sequence[str]) -> None:
         """The same, blocking: for a few files that have just been flushed."""
         if self._durable:
-            _sync_paths(tuple(paths))
+            self._with_descriptor(_sync_paths, tuple(paths))
 
     async def remove(self, paths: Sequence[str]) -> None:
         """Remove files and whole directories: after earlier flushes, and beside later ones."""
@@ -220,34 +251,29 @@ def _status(name: str, result: os.stat_result) -> FileStatus:
     return FileStatus(name, result.st_size, result.st_mtime_ns // 1_000_000, is_directory)
 
 
-def _sync_path(path: str) -> None:
+def _read_bytes(path: str) -> bytes:
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        os.fsync(fd)
+        parts = []
+        while part := os.read(fd, 1 << 20):
+            parts.append(part)
+        return b"".join(parts)
     finally:
         os.close(fd)
-
-
-_sync_directory = _sync_path
 
 
 def _sync_paths(paths: tuple[str, ...]) -> None:
     directories = sorted({os.path.dirname(path) for path in paths})
     if len(paths) < _SYNC_ALL_FROM:
         for path in (*paths, *directories):
-            _sync_if_there(path)
+            sync_if_there(path)
         return
     from concurrent.futures import ThreadPoolExecutor  # costs start-up time, not always used
 
     os.sync()  # reports no errors, so each file is asked all the same
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
-            list(pool.map(_sync_if_there, every))  # raises the first error
-
-
-def _sync_if_there(path: str) -> None:
-    with suppress(FileNotFoundError):
-        _sync_path(path)
+            list(pool.map(sync_if_there, every))  # raises the first error
 
 
 def remove_paths(paths: tuple[str, ...]) -> None:
@@ -263,6 +289,11 @@ def remove_paths(paths: tuple[str, ...]) -> None:
                 os.unlink(path)
 
 
+def _write_anew_alone(lock: ThreadLock, path: str, data: bytes, *, durable: bool) -> None:
+    with lock:
+        _write_anew(path, data, durable=durable)
+
+
 def _write_anew(path: str, data: bytes, *, durable: bool) -> None:
     temporary = f"{path}.tmp"
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
@@ -271,9 +302,9 @@ def _write_anew(path: str, data: bytes, *, durable: bool) -> None:
         while rest:
             rest = rest[os.write(fd, rest) :]
         if durable:
-            os.fsync(fd)
+            sync(fd)
     finally:
         os.close(fd)
     os.replace(temporary, path)
     if durable:
-        _sync_directory(os.path.dirname(path))
+        sync_path(os.path.dirname(path))

@@ -2,50 +2,79 @@
 
 Descriptors are opened when a file is first touched and kept up to a limit; beyond it the files not
 touched for longest give theirs back and open again when needed (measured: 2.5 us). A pinned file
-keeps its descriptor.
+is the last to do so; if it is closed meanwhile, its regions are lost (ADR 42).
 """
 
 import errno
 import os
 from collections.abc import Awaitable, Callable, Sequence
+from operator import attrgetter
+from typing import TypeVar
 
 from minikafka.runtime.buffers import Buffer
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
+from minikafka.runtime.fsync import sync_data, sync_if_there
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 
 _CLOSED = -1
 _BUFFERS_PER_WRITE = 1024
 """IOV_MAX of Linux and macOS."""
+_LOOKED_AT = 32
 
+ResultT = TypeVar("ResultT")
 InThread = Callable[..., Awaitable[None]]
 
 
 class OpenFiles:
-    """The files that hold a descriptor now, and the thread that flushes them."""
+    """The files that hold a descriptor now, and the thread that flushes them.
 
-    __slots__ = ("_files", "_limit", "in_thread")
+    When the process has no descriptor left, a file of `lender` gives its own back.
+    """
+
+    __slots__ = ("_files", "_limit", "in_thread", "lender")
 
     def __init__(self, limit: int, in_thread: InThread) -> None:
         self._files: dict[LocalFile, None] = {}
         self._limit = limit
         self.in_thread = in_thread
+        self.lender = self
 
-    def make_room(self) -> None:
-        """Before one more descriptor: close one not touched since the last round, if at the limit.
+    def open(self, path: str, flags: int = 0) -> int:
+        """A descriptor for a file that will be remembered, in the place of another at the limit."""
+        if len(self._files) >= self._limit:
+            self.give_one_back()
+        return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
 
-        A clock hand in a dict: untouched files at its head go, touched ones get a second chance.
+    def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
+        """Do what needs a descriptor, and can be done again if there was none."""
+        while True:
+            try:
+                return work(*arguments)
+            except OSError as error:
+                if not (lacks_descriptors(error) and self.lender.give_one_back()):
+                    raise
+
+    def give_one_back(self) -> bool:
+        """Close one that has not been touched since the last round; False if none can be closed.
+
+        A clock hand in a dict: untouched files at its head go, touched ones get a second chance. A
+        pinned one goes only if no other is near: one fetch may pin more than the limit.
         """
-        files = self._files
-        if len(files) < self._limit:
-            return
-        for _ in range(2 * len(files)):
+        files, passed = self._files, []
+        for _ in range(min(len(files), _LOOKED_AT)):
             file = next(iter(files))
             if not file.is_pinned and not file.touched:
                 file.give_back()
-                return
+                return True
             file.touched = False
             del files[file]
             files[file] = None
+            if not file.flush_count:
+                passed.append(file)
+        if passed:
+            min(passed, key=attrgetter("is_pinned")).give_back()
+        return bool(passed)
 
     def remember(self, file: "LocalFile") -> None:
         """A file has opened its descriptor."""
@@ -67,6 +96,7 @@ class LocalFile:
         "_pins",
         "_reserve_at",
         "_reserved",
+        "flush_count",
         "path",
         "size",
         "touched",
@@ -78,7 +108,7 @@ class LocalFile:
         self.touched = False
         self._open_files = open_files
         self._fd = _CLOSED
-        self._pins = 0
+        self._pins = self.flush_count = 0
         self._ended = False
         # Sizes the file was cut to while pinned: a region is intact if none is below its end.
         self._cuts: list[int] = []
@@ -153,16 +183,24 @@ class LocalFile:
         self._reserve_at = self.size + (reserved or FROM_BYTES)
 
     async def fsync(self) -> None:
-        """Flush the data in the disk's thread; the file is pinned meanwhile."""
-        fd = self.fileno()
-        self._pins += 1
+        """Flush the data in the disk's thread; the file keeps its descriptor meanwhile."""
         try:
-            await self._open_files.in_thread(_datasync, fd)
+            fd = self.fileno()
+        except OSError as error:
+            if not lacks_descriptors(error):
+                raise
+            await self._open_files.in_thread(sync_if_there, self.path)  # which waits for one
+            return
+        self._pins += 1
+        self.flush_count += 1
+        try:
+            await self._open_files.in_thread(sync_data, fd)
         finally:
+            self.flush_count -= 1
             self.unpin()
 
     def fileno(self) -> int:
-        """The descriptor, opened if need be; stable while the file is pinned."""
+        """The descriptor, opened if need be; valid until another file is opened."""
         self.touched = True
         return self._fd if self._fd >= 0 else self._open()
 
@@ -176,6 +214,8 @@ class LocalFile:
 
     def is_intact(self, mark: int, end: int) -> bool:
         """Whether every byte below `end` has stayed since `mark`."""
+        if self._ended and self._fd < 0:
+            return False  # its name may be another file's by now
         cuts = self._cuts
         return len(cuts) == mark or min(cuts[mark:]) >= end
 
@@ -204,8 +244,7 @@ class LocalFile:
     def _open(self) -> int:
         if self._ended:
             raise OSError(errno.EBADF, "the file is closed", self.path)
-        self._open_files.make_room()
-        self._fd = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
+        self._fd = self._open_files.open(self.path)
         self._open_files.remember(self)
         return self._fd
 
@@ -225,10 +264,3 @@ class LocalFile:
         except OSError:
             os.ftruncate(fd, position)
             raise
-
-
-def _datasync(fd: int) -> None:
-    if hasattr(os, "fdatasync"):
-        os.fdatasync(fd)
-    else:
-        os.fsync(fd)

@@ -1,4 +1,4 @@
-"""Ending with the process that has started this one, even if that is killed."""
+"""Ending on a signal, or with the process that has started this one even if that is killed."""
 
 import asyncio
 import os
@@ -8,6 +8,12 @@ from collections.abc import Callable
 from typing import Final
 
 _CHECK_INTERVAL_S: Final = 0.2
+
+
+def stop_signals() -> list[signal.Signals]:
+    """Those that ask for an orderly stop: SIGHUP too, unless nohup has had it ignored."""
+    is_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
+    return [signal.SIGTERM, signal.SIGINT, *([] if is_nohup else [signal.SIGHUP])]
 
 
 def is_detached() -> bool:

@@ -103,7 +103,7 @@ class AutoTopicCreationManager:
             failures = dict.fromkeys(topics, error.message)
         else:
             assert isinstance(response, CreateTopicsResponse)
-            failures = _report(response)
+            failures = _report(response, client_id)
         finally:
             for name in topics:
                 self._inflight.pop(name, None)
@@ -113,12 +113,14 @@ class AutoTopicCreationManager:
                 asyncio.get_running_loop().call_later(pause_s, self._failures.pop, name, None)
 
 
-def _report(response: CreateTopicsResponse) -> dict[str, str]:
-    """Log the topics that were not created; returns the reason for each."""
+def _report(response: CreateTopicsResponse, client_id: str | None) -> dict[str, str]:
+    """Log what became of each topic; returns the reason for each that was not created."""
     failures = {}
     for result in response.topics:
-        # Another broker may have been asked at the same time.
-        if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+        if result.error_code == ErrorCode.NONE:
+            line = "topic %s was created automatically: client %s has asked for it"
+            logger.info(line, result.name, client_id)
+        elif result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:  # by another broker, just now
             failures[result.name] = result.error_message or f"error {result.error_code}"
             logger.warning(
                 "topic %s was not created: error %d, %s",

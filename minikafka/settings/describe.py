@@ -205,6 +205,12 @@ def describe_client_metrics(
     return entries
 
 
+def is_sensitive(name: str) -> bool:
+    """Whether the value of a broker's key is kept secret, as that of any key that is not known."""
+    declared = find_setting(unprefixed(name))
+    return declared is None or declared.sensitive
+
+
 def _broker_entry(name: str, chain: tuple[Synonym, ...]) -> ConfigEntry:
     declared = find_setting(unprefixed(name))
     source = chain[0][2] if chain else Source.DEFAULT

@@ -70,7 +70,7 @@ async def incremental_alter_configs(
     if not request.validate_only:
         for resource, outcome in zip(request.resources, outcomes, strict=True):
             if resource.resource_type == BROKER_LOGGER_RESOURCE and outcome == _DONE:
-                apply_changes(operations(resource))
+                apply_changes(operations(resource), context.who)
     return incremental.IncrementalAlterConfigsResponse(
         responses=_results(request, outcomes, incremental.AlterConfigsResourceResponse)
     )

@@ -14,6 +14,8 @@ from typing import Final
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.settings.alter import Alteration, Operation
 
+_CHANGES: Final = logging.getLogger("minikafka.changes")
+
 ROOT: Final = "root"
 _TRACE: Final = 5
 _LEVELS: Final = {
@@ -47,9 +49,11 @@ def check_changes(changes: Iterable[Alteration]) -> None:
         _check(name, operation, level, known)
 
 
-def apply_changes(changes: Iterable[Alteration]) -> None:
+def apply_changes(changes: Iterable[Alteration], who: str) -> None:
     """Make changes that were checked before; the next record logged is judged by them."""
     for name, operation, level in changes:
+        told = level if operation == Operation.SET else "that of root"
+        _CHANGES.info("the level of logger %s is set to %s; by %s", name, told, who)
         _logger(name).setLevel(
             _LEVELS[level or ""] if operation == Operation.SET else logging.NOTSET
         )

@@ -10,6 +10,8 @@ replica has its log start in the checkpoint by then, so that no crash brings the
 
 from __future__ import annotations
 
+import logging
+
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import error_response, handles, per_item
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
@@ -27,6 +29,8 @@ from minikafka.replication.leader.follower_state import low_watermark
 from minikafka.replication.partition import Partition
 from minikafka.security.authorizer.rights import Right
 from minikafka.services.node_services import BrokerServices
+
+logger = logging.getLogger("minikafka.changes")
 
 _NO_OFFSET = -1
 
@@ -95,11 +99,15 @@ def _delete(
     if partition.log.settings.cleanup_policy == frozenset({"compact"}):
         raise KafkaError(ErrorCode.POLICY_VIOLATION)
     required_offset = partition.high_watermark if wanted.offset == -1 else wanted.offset
+    start_offset = partition.log.log_start_offset
     try:
-        partition.delete_records(wanted.offset)
+        end_offset = partition.delete_records(wanted.offset)
     except OSError as error:
         services.replicas.storage_failed(partition, error)
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+    if end_offset > start_offset:
+        line = "%s: offsets %d to %d are deleted; by %s (DeleteRecords)"
+        logger.info(line, partition.name, start_offset, end_offset - 1, context.who)
     services.purgatory.changed(partition)
     if partition.followers:
         services.replicas.follower_fetch_waits.expire_now(partition)

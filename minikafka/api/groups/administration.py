@@ -5,6 +5,7 @@ Each broker knows the groups that it coordinates; administrators ask all of them
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
@@ -37,9 +38,11 @@ from minikafka.security.authorizer.rights import Right
 if TYPE_CHECKING:
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-    from minikafka.services.node_services import BrokerServices
+
+logger = logging.getLogger("minikafka.coordinators")
 
 _MESSAGE_SINCE = 6
+_DELETED = "group %s is deleted with its offsets; by %s"
 
 
 @handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
@@ -138,13 +141,13 @@ def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Step
         if denial := context.caller.denial(Right.DELETE_GROUP, group_id):
             waiter.fail(denial)
         else:
-            deletion = partial(_delete, context.services, group_id, waiter)
+            deletion = partial(_delete, context, group_id, waiter)
             context.services.groups.write(group_id, waiter, deletion)
         yield
 
 
 def _delete(
-    services: BrokerServices,
+    context: RequestContext,
     group_id: str,
     waiter: Waiter,
     shard: GroupCoordinatorShard,
@@ -154,17 +157,19 @@ def _delete(
     group = shard.state.modern_groups.get(group_id)
     if group is None or group.kind.commits_offsets:
         shard.delete_group(group_id, waiter, decision)
+        decision.log(_DELETED, group_id, context.who)
     else:
-        services.scope.spawn(
-            _delete_share_group(services, group_id, waiter), "delete a share group"
+        context.services.scope.spawn(
+            _delete_share_group(context, group_id, waiter), "delete a share group"
         )
 
 
-async def _delete_share_group(services: BrokerServices, group_id: str, waiter: Waiter) -> None:
+async def _delete_share_group(context: RequestContext, group_id: str, waiter: Waiter) -> None:
     """The share coordinator has its progress, which must go first."""
     try:
-        await services.share_group_states.delete_group(group_id)
+        await context.services.share_group_states.delete_group(group_id)
     except KafkaError as error:
         waiter.fail(error)
     else:
+        logger.info(_DELETED, group_id, context.who)
         waiter.answer(DeletableGroupResult(group_id=group_id))

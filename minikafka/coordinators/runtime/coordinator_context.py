@@ -22,6 +22,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, Unen
 from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.replicated.commit_queue import CommitQueue
+from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.slices import Steps
 
 if TYPE_CHECKING:
@@ -116,13 +117,18 @@ class CoordinatorContext(Generic[ShardT]):
         return bool(self.replica.log.log_start_offset == self.replica.log.log_end_offset)
 
     def load_piece(self) -> bool:
-        """Replay the next piece of the log; true when no more will come of it."""
+        """Replay the next piece of the log; true when no more will come of it.
+
+        After an OSError, which is for want of a descriptor, it can be called again.
+        """
         if self.unavailable is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return True
         try:
             self._loader.log = self.replica.log  # it may have moved to another directory
             loaded = self._loader.load_piece()
         except OSError as error:
+            if lacks_descriptors(error):
+                raise
             self.unavailable = ErrorCode.NOT_COORDINATOR
             self._broker.replicas.storage_failed(self.replica, error)
             return True

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 ShardT = TypeVar("ShardT", bound="CoordinatorShard")
 
+_DESCRIPTOR_WAIT_S = 0.1
+
 
 def java_hash(text: str) -> int:
     """`String.hashCode` of Java, as a signed 32-bit number: over UTF-16 code units."""
@@ -212,8 +214,12 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     def _load_piece(self) -> None:
         """A piece of the first in the queue; everybody else has a turn before the next one."""
-        loaded = self._loading[0].load_piece()
-        self._broker.loop.call_soon(self._continue_loading, loaded)
+        try:
+            loaded = self._loading[0].load_piece()
+        except OSError:
+            self._broker.loop.call_later(_DESCRIPTOR_WAIT_S, self._load_piece)
+        else:
+            self._broker.loop.call_soon(self._continue_loading, loaded)
 
     def _continue_loading(self, loaded: bool) -> None:
         if loaded:

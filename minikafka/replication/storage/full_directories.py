@@ -2,7 +2,7 @@
 
 Kafka takes such a directory offline, and only a restart brings it back. Here what needs room is
 refused with KAFKA_STORAGE_ERROR, everything else goes on, and what could not be done is tried
-again as soon as the file system has room.
+again as soon as the file system has room. A lack of file descriptors is treated the same way.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable
 
 from minikafka.log.directory import LogDirectory
+from minikafka.runtime.descriptors import has_free_descriptor, lacks_descriptors
 
 logger = logging.getLogger("minikafka.replicas")
 
@@ -38,10 +39,11 @@ class FullDirectories:
     def add(self, directory: LogDirectory, error: OSError) -> None:
         """There was no room in `directory`; the first time is logged."""
         if directory not in self._full:
+            lack = "file descriptor" if lacks_descriptors(error) else "room"
             logger.error(
-                "log directory %s has no room: what would be written is refused, until there is "
-                "room again: %s",
+                "log directory %s has no %s: what needs it is refused, until there is again: %s",
                 directory.path,
+                lack,
                 error,
             )
             self._full.append(directory)
@@ -60,7 +62,7 @@ class FullDirectories:
                 self._full.remove(directory)
                 self._on_failure(directory, error)
                 continue
-            if free_bytes >= ROOM_BYTES:
+            if free_bytes >= ROOM_BYTES and has_free_descriptor():
                 self._full.remove(directory)
                 logger.info("log directory %s has room again", directory.path)
                 self._on_room()

@@ -208,6 +208,14 @@ class ServerSettings(Declared):
         internal=True,
         doc="What is written to stderr: this level and above.",
     )
+    minikafka_log_format = setting(
+        "minikafka.log.format",
+        "text",
+        kind=STRING,
+        one_of=("text", "json"),
+        internal=True,
+        doc="How that is written: as lines of text, or as one JSON object on each line.",
+    )
     minikafka_metrics_port = setting(
         "minikafka.metrics.port",
         -1,

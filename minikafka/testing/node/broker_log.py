@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import logging
+from copy import copy
 from typing import Final
 
+from minikafka.runtime.printable import printable
 from minikafka.settings.broker import BrokerSettings
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.network import Network
@@ -40,6 +42,12 @@ class BrokerLog(logging.Handler):
             logging.getLogger().setLevel(settings.minikafka_log_level)
         if keys := settings.without_effect():
             _LOG.warning("without effect in this version: %s", ", ".join(keys))
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Names that clients have chosen stay text in a test's report."""
+        shown = copy(record)
+        shown.msg, shown.args = printable(record.getMessage()), None
+        return super().format(shown)
 
     def emit(self, record: logging.LogRecord) -> None:
         """An event for a line about a client's connection, and for those of the level."""

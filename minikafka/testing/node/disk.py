@@ -44,6 +44,10 @@ class FaultyDisk(LocalDisk):
         self._health.check_write(path)
         super().replace_atomically_now(path, data)
 
+    async def replace_atomically(self, path: str, data: bytes) -> None:
+        self._health.check_write(path)
+        await super().replace_atomically(path, data)
+
     def free_space(self, path: str) -> int:
         return 0 if errno.ENOSPC in self._health.errors else super().free_space(path)
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import MissingExtraError
+from minikafka.runtime.descriptors import raise_descriptor_limit
 from minikafka.runtime.tasks import Scope
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
@@ -30,6 +31,7 @@ def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any])
     events = EventLog(spec.directory, spec.node_id)
     gc.set_threshold(_YOUNG_OBJECTS)
     gc.enable()
+    raise_descriptor_limit()
     loop = NodeLoop()
     loop.network = Network(spec)
 

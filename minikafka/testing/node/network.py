@@ -125,6 +125,13 @@ class NodeLoop(uvloop.Loop):
     async def create_server(  # type: ignore[override]  # the one form that a broker uses
         self, factory: Callable[[], Any], host: str | None, port: int, **options: Any
     ) -> Any:
+        # For a host given as text uvloop imports the IDNA codec, which takes 3 ms.
+        hosts: Any = [host.encode()] if host else None
+        return await super().create_server(factory, hosts, port, **options)
+
+    async def connect_accepted_socket(  # type: ignore[override]  # the one form that a broker uses
+        self, factory: Callable[[], Any], sock: Any
+    ) -> Any:
         def accept() -> Any:
             connection = factory()
             if connection.listener not in CLIENT_LISTENERS:
@@ -133,9 +140,7 @@ class NodeLoop(uvloop.Loop):
             relay.is_encrypted = connection.listener.endswith("SSL")
             return relay
 
-        # For a host given as text uvloop imports the IDNA codec, which takes 3 ms.
-        hosts: Any = [host.encode()] if host else None
-        return await super().create_server(accept, hosts, port, **options)
+        return await super().connect_accepted_socket(accept, sock)
 
     async def create_connection(  # type: ignore[override]  # the one form that a broker uses
         self, factory: Callable[[], Any], host: str, port: int, **options: Any

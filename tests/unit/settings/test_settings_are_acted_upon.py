@@ -30,6 +30,7 @@ THROUGH_OTHERS = {
     "group.share.delivery.count.limit",
     "group.share.partition.max.record.locks",
     "minikafka.uvloop.enable",
+    "minikafka.log.format",
     "minikafka.log.level",
 }
 

@@ -16,7 +16,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from minikafka.cli.exits import FAILED, OK, USAGE
-from minikafka.runtime.parent import call_when_orphaned
+from minikafka.runtime.line_writer import LineWriter
+from minikafka.runtime.parent import call_when_orphaned, stop_signals
 
 _WRONG_SETTINGS: Final = USAGE
 _FIRST_DELAY_S: Final = 0.5
@@ -85,6 +86,7 @@ class Supervisor:
         self._stopping = False
         self._code = OK
         self._announced = False
+        self._messages = LineWriter(2)  # brokers are restarted whether anybody reads it or not
 
     def run(self, parent: int | None = None) -> int:
         """Returns after a signal, the end of `parent`, or when the brokers cannot start."""
@@ -94,8 +96,8 @@ class Supervisor:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
         self._loop.add_signal_handler(signal.SIGCHLD, self._on_death)
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            self._loop.add_signal_handler(number, self._on_signal)
+        for number in stop_signals():
+            self._loop.add_signal_handler(number, self._on_signal, number)
         for broker in self._brokers:
             self._start(broker)
         call_when_orphaned(parent, self._stop)
@@ -103,6 +105,7 @@ class Supervisor:
             await self._ended
         finally:
             self._kill()
+            self._messages.flush()
         return self._code
 
     def _start(self, broker: Supervised) -> None:
@@ -164,11 +167,11 @@ class Supervisor:
         self._loop.call_later(broker.delay_s, self._start, broker)
         broker.delay_s = min(max(_FIRST_DELAY_S, broker.delay_s * 2), _LONGEST_DELAY_S)
 
-    def _on_signal(self) -> None:
-        if self._stopping:
-            self._kill()
-        else:
+    def _on_signal(self, number: int) -> None:
+        if not self._stopping:
             self._stop()
+        elif number != signal.SIGHUP:  # a closed terminal sends it twice
+            self._kill()
 
     def _stop(self) -> None:
         """Send SIGTERM to all; each gives up its leaderships first."""
@@ -190,8 +193,7 @@ class Supervisor:
             self._ended.set_result(None)
 
     def _tell(self, what: str) -> None:
-        sys.stderr.write(f"minikafka up: {what}\n")
-        sys.stderr.flush()
+        self._messages.write(f"minikafka up: {what}\n".encode(errors="backslashreplace"))
 
 
 def _signal_name(number: int) -> str:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
-import signal
 from argparse import Namespace
 from collections.abc import Mapping
 
 from minikafka.cli.exits import OK, ToolError, UsageError
-from minikafka.runtime.parent import call_when_orphaned
+from minikafka.runtime.parent import call_when_orphaned, stop_signals
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.http_api import HttpApi
@@ -67,7 +66,7 @@ def _listen(cluster: Cluster, port: int) -> HttpApi:
 
 async def _serve(api: HttpApi, parent: int | None) -> None:
     loop, stop = asyncio.get_running_loop(), asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in stop_signals():
         loop.add_signal_handler(number, stop.set)
     call_when_orphaned(parent, stop.set)
     api.timeout = 0

@@ -1,0 +1,265 @@
+"""How long one request, or the broker's periodic work, keeps everybody else waiting.
+
+    python -m bench.long_turns [--groups 100000] [--partitions 10000] [--segments 10000]
+
+The figure is the longest turn of the broker's loop in CPU time, so a busy machine changes little.
+It ends with 1 if one is above 100 ms. All groups are in one partition of `__consumer_offsets`.
+"""
+
+import argparse
+import asyncio
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from tempfile import TemporaryDirectory
+
+from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
+
+from bench.storage.traffic import produce_when_ready
+from minikafka.broker.banner import Addresses
+from minikafka.broker.process import run_broker
+from minikafka.protocol.messages import (
+    create_topics,
+    delete_topics,
+    describe_configs,
+    describe_groups,
+    describe_log_dirs,
+    describe_topic_partitions,
+    find_coordinator,
+    incremental_alter_configs,
+    init_producer_id,
+    list_groups,
+    list_offsets,
+    list_transactions,
+    metadata,
+    offset_commit,
+    offset_fetch,
+)
+from minikafka.protocol.types import Message
+from minikafka.settings.broker import BrokerSettings
+from minikafka.settings.presets import ALONE, DEV
+
+TARGET_MS = 100
+PERIOD_S = 8
+_TOPIC = 2
+
+
+def serve(directory: str) -> int:
+    """A broker that prints its port, and then for each line on stdin its longest turn in ms."""
+    longest_s = 0.0
+
+    def measure(last_s: float) -> None:
+        nonlocal longest_s
+        now_s = time.thread_time()
+        longest_s = max(longest_s, now_s - last_s)
+        asyncio.get_running_loop().call_later(0.001, measure, now_s)
+
+    def tell() -> None:
+        nonlocal longest_s
+        os.read(0, 1)
+        print(longest_s * 1000, flush=True)
+        longest_s = 0.0
+
+    def announce(clients: Addresses, *others: object) -> str:
+        asyncio.get_running_loop().add_reader(0, tell)
+        measure(time.thread_time())
+        return str(clients[0][2])
+
+    periodic = (
+        "log.initial.task.delay.ms",
+        "log.retention.check.interval.ms",
+        "log.flush.offset.checkpoint.interval.ms",
+        "log.flush.start.offset.checkpoint.interval.ms",
+        "offsets.retention.check.interval.ms",
+        "producer.id.expiration.check.interval.ms",
+        "transaction.remove.expired.transaction.cleanup.interval.ms",
+    )
+    own = {"listeners": "PLAINTEXT://127.0.0.1:0", "log.dirs": directory, "log.retention.ms": "-1"}
+    values = {**ALONE, **DEV, **own, **dict.fromkeys(periodic, str(PERIOD_S * 1000))}
+    settings = BrokerSettings.parse(values)
+    return run_broker(settings, cluster_id=None, announce=announce, parent=os.getppid())
+
+
+class Measured:
+    """A broker's process, a client of it, and the figures so far."""
+
+    def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
+        self._process = process
+        self.peer = peer
+        self.worst_ms = 0.0
+
+    def _longest_turn_ms(self) -> float:
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        self.peer.broker_ids()  # the turn before has ended
+        print(file=self._process.stdin, flush=True)
+        return float(self._process.stdout.readline())
+
+    def during(self, title: str, action: Callable[[], object]) -> None:
+        """Print the longest turn while this happens."""
+        self._longest_turn_ms()
+        action()
+        longest_ms = self._longest_turn_ms()
+        self.worst_ms = max(self.worst_ms, longest_ms)
+        print(f"{longest_ms:7.1f} ms  {title}", flush=True)
+
+    def request(self, title: str, request: Message, version: int) -> None:
+        """The same for one request, whose answer is received and not decoded."""
+        frame = framed(request, version)
+        self.during(title, lambda: self.peer.ask(frame))
+
+
+@contextmanager
+def running(directory: str) -> Iterator[Measured]:
+    """A broker on this directory, stopped in order at the end."""
+    command = [sys.executable, "-m", "bench.long_turns", "--serve", directory]
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as process:
+        try:
+            assert process.stdout is not None
+            with Peer("127.0.0.1", int(process.stdout.readline()), 600) as peer:
+                yield Measured(process, peer)
+        finally:
+            process.terminate()
+            process.wait()
+
+
+def _pipelined(peer: Peer, requests: Iterable[Message], version: int) -> None:
+    waiting = 0
+    for request in requests:
+        peer.send(request, version)
+        waiting += 1
+        if waiting > 50:
+            peer.receive()
+            waiting -= 1
+    for _ in range(waiting):
+        peer.receive()
+
+
+def _create(peer: Peer, names: Iterable[str], partitions: int, *configs: tuple[str, str]) -> None:
+    given = [create_topics.CreatableTopicConfig(name=key, value=value) for key, value in configs]
+    topics = [
+        create_topics.CreatableTopic(
+            name=name, num_partitions=partitions, replication_factor=1, configs=given
+        )
+        for name in names
+    ]
+    peer.call(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=600_000), 7)
+
+
+def _search(topics: Iterable[str], timestamp: int) -> Message:
+    wanted = [list_offsets.ListOffsetsPartition(partition_index=0, timestamp=timestamp)]
+    asked = [list_offsets.ListOffsetsTopic(name=name, partitions=wanted) for name in topics]
+    return list_offsets.ListOffsetsRequest(replica_id=-1, topics=asked)
+
+
+def _deletion(name: str) -> Message:
+    return delete_topics.DeleteTopicsRequest(topic_names=[name], timeout_ms=600_000)
+
+
+def many_groups(directory: str, count: int) -> float:
+    """As many groups with one offset each, and as many transactional ids."""
+    ids = [f"console-consumer-{number}" for number in range(count)]
+    offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=0)]
+    topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=offsets)]
+    with running(directory) as broker:
+        peer = broker.peer
+        _create(peer, ["t"], 1)
+        for kind in (0, 1):
+            lookup = find_coordinator.FindCoordinatorRequest(key="x", key_type=kind)
+            while peer.call(lookup, 2).error_code:
+                time.sleep(0.1)
+        commits = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
+        broker.during("committing for each group", lambda: _pipelined(peer, commits, 8))
+        new_id = init_producer_id.InitProducerIdRequest
+        _pipelined(peer, (new_id(transactional_id=t, transaction_timeout_ms=1000) for t in ids), 4)
+        broker.request("ListGroups", list_groups.ListGroupsRequest(), 5)
+        broker.request("ListTransactions", list_transactions.ListTransactionsRequest(), 1)
+        description = describe_groups.DescribeGroupsRequest(groups=ids)
+        broker.request("DescribeGroups of all", description, 5)
+        groups = [offset_fetch.OffsetFetchRequestGroup(group_id=g, topics=None) for g in ids]
+        broker.request("OffsetFetch of all", offset_fetch.OffsetFetchRequest(groups=groups), 8)
+        broker.during("periodic work: expiry", lambda: time.sleep(2 * PERIOD_S))
+        broker.request("DeleteTopics of what all have read", _deletion("t"), 5)
+        broker.during("their offsets go", lambda: time.sleep(PERIOD_S))
+        return broker.worst_ms
+
+
+def many_partitions(directory: str, count: int) -> float:
+    """As many topics of one partition."""
+    names = [f"topic-{number}" for number in range(count)]
+    with running(directory) as broker:
+        for at in range(0, count, 500):
+            _create(broker.peer, names[at : at + 500], 1)
+        produce_when_ready(Topic(broker.peer, names[-1]), 0, batch_of(b"x"))
+        broker.request("Metadata", metadata.MetadataRequest(topics=None), 12)
+        page = describe_topic_partitions.DescribeTopicPartitionsRequest()
+        broker.request("DescribeTopicPartitions", page, 0)
+        broker.request("DescribeLogDirs", describe_log_dirs.DescribeLogDirsRequest(topics=None), 4)
+        resource = describe_configs.DescribeConfigsResource
+        resources = [
+            resource(resource_type=_TOPIC, resource_name=name, configuration_keys=None)
+            for name in names
+        ]
+        configs = describe_configs.DescribeConfigsRequest(resources=resources)
+        broker.request("DescribeConfigs of all", configs, 4)
+        broker.request("ListOffsets of all", _search(names, 1), 7)
+        broker.during("periodic work: retention, checkpoints", lambda: time.sleep(2 * PERIOD_S))
+        return broker.worst_ms
+
+
+def many_segments(directory: str, count: int) -> float:
+    """One partition with as many segments, of which a broker that has just started knows little."""
+    first_ms = NOW_MS - 10**9
+    with running(directory) as broker:
+        _create(broker.peer, ["t"], 1, ("segment.ms", "1"))
+        topic = Topic(broker.peer, "t")
+        batches = (batch_of(b"x", timestamp=first_ms + 10 * number) for number in range(count))
+        _pipelined(broker.peer, (topic.produce_request({0: each}) for each in batches), 12)
+    with running(directory) as broker:
+        broker.request("ListOffsets by time, after a start", _search("t", NOW_MS), 7)
+        broker.request("ListOffsets of the largest time", _search("t", -3), 7)
+        fetch = fetch_request(topic.fetch_topic({0: 0}, 12), isolation_level=1)
+        broker.request("Fetch with read_committed", fetch, 12)
+        short = [incremental_alter_configs.AlterableConfig(name="retention.ms", value="1")]
+        resource = incremental_alter_configs.AlterConfigsResource(
+            resource_type=_TOPIC, resource_name="t", configs=short
+        )
+        broker.peer.call(
+            incremental_alter_configs.IncrementalAlterConfigsRequest(resources=[resource]), 1
+        )
+
+        def until_all_have_gone() -> None:
+            while broker.peer.call(_search("t", -2), 7).topics[0].partitions[0].offset < count:
+                time.sleep(0.2)
+
+        broker.during("retention deletes them all", until_all_have_gone)
+        return broker.worst_ms
+
+
+def main() -> int:
+    """Run the parts whose size is not 0."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--groups", type=int, default=100_000)
+    parser.add_argument("--partitions", type=int, default=10_000)
+    parser.add_argument("--segments", type=int, default=10_000)
+    parser.add_argument("--serve", help=argparse.SUPPRESS)
+    asked = parser.parse_args()
+    if asked.serve:
+        return serve(asked.serve)
+    worst_ms = 0.0
+    parts = {"groups": many_groups, "partitions": many_partitions, "segments": many_segments}
+    for name, part in parts.items():
+        if count := getattr(asked, name):
+            print(f"{count:,} {name}", flush=True)
+            with TemporaryDirectory() as directory:
+                worst_ms = max(worst_ms, part(directory, count))
+    return int(worst_ms > TARGET_MS)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

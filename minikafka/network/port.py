@@ -1,0 +1,156 @@
+"""A port of a listener: binding it, and taking connections out of the kernel's queue (ADR 42).
+
+The loops' own servers will not do for the second: uvloop takes one connection in a turn, which
+starves new clients of a busy broker, and asyncio takes thousands, with the last descriptors.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import socket
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from minikafka.runtime.tasks import Scope
+
+logger = logging.getLogger(__name__)
+
+NewProtocol = Callable[[], asyncio.BaseProtocol]
+
+_SAME_PORT_TRIES: Final = 10
+_ACCEPTS_PER_TURN: Final = 64
+_PAUSE_S: Final = 0.1
+
+
+class Room(Protocol):
+    """Who says whether there is a descriptor for one more connection."""
+
+    arriving: Scope
+    """A task for each socket that is accepted and no connection yet."""
+
+    def has_room(self, listener: str) -> bool:
+        """Whether this listener may accept one now."""
+        ...
+
+    def make_room(self) -> bool:
+        """Somebody waits: close an idle connection; False if there is none."""
+        ...
+
+
+class Port:
+    """One port number, on all addresses of its host. Clients are refused until `start`."""
+
+    def __init__(
+        self, listener: str, bound: asyncio.Server, new_protocol: NewProtocol, room: Room
+    ) -> None:
+        self.number = _numbers(bound)[0]
+        self.hosts: list[str] = [each.getsockname()[0] for each in bound.sockets]
+        self._listener = listener
+        self._bound = bound
+        self._new_protocol = new_protocol
+        self._room = room
+        self._loop = asyncio.get_running_loop()
+        self._sockets: list[socket.socket] = []
+        self._paused: asyncio.TimerHandle | None = None
+
+    async def start(self, backlog: int) -> None:
+        """Accept connections. OSError if another process listens here by now, as both can bind."""
+        if not hasattr(self._bound.sockets[0], "dup"):  # simulated, without descriptors
+            await self._bound.start_serving()
+        elif not self._sockets:
+            self._sockets = [each.dup() for each in self._bound.sockets]
+            try:
+                for each in self._sockets:
+                    each.setblocking(False)
+                    each.listen(backlog)
+            except OSError as error:
+                self.close()
+                if error.errno == errno.EADDRINUSE:
+                    raise OSError(error.errno, f"port {self.number} is already in use") from error
+                raise
+            self._watch()
+
+    def close(self) -> None:
+        """Give the port back; its connections stay."""
+        self._stop_watching()
+        for each in self._sockets:
+            each.close()
+        self._sockets = []
+        self._bound.close()
+
+    def _watch(self) -> None:
+        for each in self._sockets:
+            self._loop.add_reader(each.fileno(), self._accept, each)
+
+    def _stop_watching(self) -> None:
+        if self._paused is not None:
+            self._paused.cancel()
+        for each in self._sockets:
+            self._loop.remove_reader(each.fileno())
+
+    def _pause(self) -> None:
+        """Whoever comes meanwhile is connected, and waits in the kernel's queue."""
+        self._stop_watching()
+        self._paused = self._loop.call_later(_PAUSE_S, self._watch)
+
+    def _accept(self, listening: socket.socket) -> None:
+        room = self._room
+        if not room.has_room(self._listener) and not room.make_room():
+            self._pause()
+        for _ in range(_ACCEPTS_PER_TURN):
+            if not room.has_room(self._listener):
+                return
+            try:
+                accepted, _ = listening.accept()
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError as error:
+                logger.warning("%s accepts no connections for now: %s", self._listener, error)
+                self._pause()
+                return
+            self._hand_to_loop(accepted)
+
+    def _hand_to_loop(self, accepted: socket.socket) -> None:
+        def close_unless_taken(task: asyncio.Task[object]) -> None:
+            if task.cancelled() or task.exception() is not None:
+                accepted.close()
+
+        taking = self._loop.connect_accepted_socket(self._new_protocol, accepted)
+        self._room.arriving.spawn(taking, "accept").add_done_callback(close_unless_taken)
+
+
+async def bind(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
+    """Take a port, any free one for 0; `host` "" is every interface, IPv4 and IPv6. OSError."""
+    try:
+        return await _bind_one_number(new_protocol, host, port)
+    except OSError as error:
+        if host or error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
+            raise
+        return await _bind_one_number(new_protocol, "0.0.0.0", port)  # no IPv6 here
+
+
+async def _bind_one_number(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
+    """With port 0 a loop chooses a port for each address family: insist on one for all."""
+    loop, wanted = asyncio.get_running_loop(), port
+    for attempt in range(_SAME_PORT_TRIES):
+        try:
+            bound = await loop.create_server(
+                new_protocol, host or None, wanted, start_serving=False
+            )
+        except OSError as error:
+            if wanted == port or error.errno != errno.EADDRINUSE:
+                raise
+            wanted = port
+            continue
+        numbers = _numbers(bound)
+        if len(set(numbers)) == 1:
+            return bound
+        bound.close()
+        wanted = numbers[attempt % len(numbers)]
+    raise OSError(errno.EADDRINUSE, f"no port is free on all addresses of {host!r}")
+
+
+def _numbers(bound: asyncio.Server) -> list[int]:
+    return [each.getsockname()[1] for each in bound.sockets]

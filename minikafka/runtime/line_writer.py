@@ -1,0 +1,80 @@
+"""Writing lines to a descriptor whose reader may stop or go away, without ever waiting for it."""
+
+import os
+import select
+import stat
+from collections import deque
+from contextlib import suppress
+from threading import Condition, Thread
+from typing import Final
+
+QUEUED_BYTES_MAX: Final = 1 << 20
+_PATIENCE_S: Final = 1.0
+
+
+class LineWriter:
+    """A file is written at once. Pipes, sockets and terminals get a thread and a bounded queue:
+    O_NONBLOCK is no way out, for it would also hold for every process that shares them.
+
+    `dropped_count` are the lines that found no room or could not be written.
+    """
+
+    def __init__(self, descriptor: int) -> None:
+        self.dropped_count = 0
+        self._descriptor = descriptor
+        self._is_file = False
+        with suppress(OSError):  # it is closed: every line will be dropped
+            self._is_file = stat.S_ISREG(os.fstat(descriptor).st_mode)
+        self._queue: deque[bytes] = deque()
+        self._queued_bytes = 0
+        self._changed = Condition()
+        self._thread: Thread | None = None
+
+    def write(self, line: bytes) -> bool:
+        """False if it is dropped at once."""
+        with self._changed:
+            if self._is_file:
+                is_taken = self._write_whole(line)
+            elif is_taken := self._queued_bytes + len(line) <= QUEUED_BYTES_MAX:
+                self._enqueue(line)
+            self.dropped_count += not is_taken
+        return is_taken
+
+    def flush(self) -> None:
+        """Wait until all is written, but not for a reader that has taken nothing for a second."""
+        with self._changed:
+            while self._queue and self._changed.wait(_PATIENCE_S):
+                pass
+
+    def _enqueue(self, line: bytes) -> None:
+        self._queue.append(line)
+        self._queued_bytes += len(line)
+        self._changed.notify_all()
+        if self._thread is None:
+            self._thread = Thread(target=self._write_queued, name="minikafka-output", daemon=True)
+            self._thread.start()
+
+    def _write_queued(self) -> None:
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: self._queue)
+                lines = list(self._queue)  # all at once: a busy loop seldom lets this thread run
+            data = b"".join(lines)
+            is_written = self._write_whole(data)
+            with self._changed:
+                for _ in lines:
+                    self._queue.popleft()
+                self._queued_bytes -= len(data)
+                self.dropped_count += 0 if is_written else len(lines)
+                self._changed.notify_all()
+
+    def _write_whole(self, data: bytes) -> bool:
+        rest = memoryview(data)
+        while rest:
+            try:
+                rest = rest[os.write(self._descriptor, rest) :]
+            except BlockingIOError:  # another process has made it non-blocking
+                select.select((), (self._descriptor,), ())
+            except OSError:  # the reader has gone, or the disk is full
+                return False
+        return True

@@ -1,0 +1,102 @@
+"""Requests about everything there is: the same answers in slices, and others served meanwhile."""
+
+import asyncio
+import logging
+from typing import Any
+
+import pytest
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.api_versions import ApiVersionsRequest
+from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
+from minikafka.protocol.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+)
+from minikafka.protocol.messages.describe_groups import DescribeGroupsRequest
+from minikafka.protocol.messages.list_groups import ListGroupsRequest
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
+from minikafka.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+from minikafka.runtime.slices import slices_of
+
+GROUPS = [f"g{number}" for number in range(120)]
+EVERY_GROUP = [OffsetFetchRequestGroup(group_id=each, topics=None) for each in GROUPS]
+PARTITIONS = range(20)
+EVERY_PARTITION = [ListOffsetsPartition(partition_index=each, timestamp=1) for each in PARTITIONS]
+TOPIC = DescribeConfigsResource(resource_type=2, resource_name="t", configuration_keys=None)
+
+
+@pytest.fixture
+async def full(cluster: Any) -> Any:
+    cluster.add_topic("t", len(PARTITIONS))
+    cluster.add_topic("__consumer_offsets", 1)
+    cluster.services.groups.start()
+    offsets = [OffsetCommitRequestPartition(partition_index=each) for each in PARTITIONS]
+    topics = [OffsetCommitRequestTopic(name="t", partitions=offsets)]
+    for group_id in GROUPS:
+        await cluster.ask(OffsetCommitRequest(group_id=group_id, topics=topics), 8)
+    return cluster
+
+
+async def begun(cluster: Any, request: Any, version: int) -> "asyncio.Future[Any]":
+    """The request, with a slice for each step, after another one has been answered."""
+    with slices_of(0):
+        asking = asyncio.ensure_future(cluster.ask(request, version))
+    await asyncio.sleep(0)
+    await cluster.ask(ApiVersionsRequest(), 0)
+    assert not asking.done()
+    return asking
+
+
+@pytest.mark.parametrize(
+    ("asked", "version"),
+    [
+        (ListGroupsRequest(), 5),
+        (DescribeGroupsRequest(groups=GROUPS), 5),
+        (OffsetFetchRequest(groups=EVERY_GROUP), 8),
+        (DescribeConfigsRequest(resources=[TOPIC] * 100), 4),
+        (ListOffsetsRequest(topics=[ListOffsetsTopic(name="t", partitions=EVERY_PARTITION)]), 7),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+async def test_the_answer_is_the_same(
+    full: Any, asked: Any, version: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with slices_of(), monkeypatch.context() as patch:
+        patch.setattr("minikafka.dispatch.long_responses._STRUCTS_AT_ONCE", 1 << 30)
+        at_once = await full.ask(asked, version)
+    monkeypatch.setattr("minikafka.dispatch.long_responses._STRUCTS_AT_ONCE", 10)
+    assert await (await begun(full, asked, version)) == at_once
+
+
+async def test_groups_may_go_while_they_are_listed(
+    full: Any, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
+    listing = await begun(full, ListGroupsRequest(), 5)
+    await full.ask(DeleteGroupsRequest(groups_names=GROUPS[60:]), 2)
+    assert [group.group_id for group in (await listing).groups][:60] == GROUPS[:60]
+    assert "group g60 is deleted with its offsets; by User:ANONYMOUS from 192.0.2.7" in caplog.text
+
+
+async def test_a_list_of_a_coordinator_that_has_moved_is_no_answer(full: Any) -> None:
+    listing = await begun(full, ListGroupsRequest(), 5)
+    full.services.groups.close()
+    assert (await listing).error_code == ErrorCode.NOT_COORDINATOR
+
+
+async def test_all_offsets_of_a_deleted_topic_go_in_steps(full: Any) -> None:
+    (coordinator,) = full.services.groups.contexts()
+    coordinator.on_topics_deleted(["t"])
+    assert len(list(coordinator.remove_deleted_topics())) > 1
+    fetched = await full.ask(OffsetFetchRequest(groups=EVERY_GROUP), 8)
+    assert not any(group.topics for group in fetched.groups)

@@ -1,0 +1,126 @@
+"""A lack of descriptors refuses what needs one, wherever it strikes, and damages nothing."""
+
+import errno
+import os
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
+
+from minikafka.log.partition_log import PartitionLog
+from minikafka.runtime.local_disk import LocalDisk
+
+
+class Lack:
+    """The system's `open` and `listdir`, failing from the nth call on until `ends`."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, calls_left: int) -> None:
+        self.calls_left = calls_left
+        self.has_struck = False
+        for name in ("open", "listdir"):
+            monkeypatch.setattr(os, name, self._failing(getattr(os, name)))
+
+    def _failing(self, call: Callable[..., Any]) -> Callable[..., Any]:
+        def failing(*arguments: Any, **options: Any) -> Any:
+            if self.calls_left == 0:
+                self.has_struck = True
+                raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+            self.calls_left -= 1
+            return call(*arguments, **options)
+
+        return failing
+
+    def ends(self) -> None:
+        self.calls_left = -1
+
+
+def opened(directory: Path, *, clean: bool) -> PartitionLog:
+    return open_log(directory, clean=clean, disk=LocalDisk(durable=False), segment_ms=1000)
+
+
+def abort(log: PartitionLog, producer_id: int, timestamp: int) -> None:
+    append(log, batch(producer=(producer_id, 0, 0), transactional=True, timestamp=timestamp))
+    append(log, marker(producer_id, 0, committed=False, timestamp=timestamp))
+
+
+def story(log: PartitionLog) -> list[Callable[[], object]]:
+    """Each step is whole or nothing."""
+    later = NOW_MS + 5000
+    return [
+        lambda: log.reader.lookup_timestamp(NOW_MS, 99),
+        lambda: append(log, batch(producer=(2, 0, 0), transactional=True), 1),
+        lambda: append(log, marker(2, 0, committed=False), 1),
+        lambda: append(log, batch(timestamp=later), 1),
+        lambda: append(log, batch(timestamp=later + 5000), 2),
+        lambda: log.reader.aborted_transactions(0, 99),
+        lambda: log.reader.max_timestamp_entry(),
+    ]
+
+
+def outcome(directory: Path, monkeypatch: pytest.MonkeyPatch, calls: int) -> tuple[bool, object]:
+    log = opened(directory, clean=False)
+    abort(log, 1, NOW_MS)
+    log.close()
+    log = opened(directory, clean=True)
+    with monkeypatch.context() as patch:
+        lack, results = Lack(patch, calls), []
+        for step in story(log):
+            try:
+                results.append(step())
+            except OSError:
+                lack.ends()
+                results.append(step())
+    log.close()
+    log = opened(directory, clean=True)
+    found = results, headers(stored(log)), log.reader.aborted_transactions(0, 99)
+    log.close()
+    return lack.has_struck, found
+
+
+def test_a_lack_at_any_call_changes_nothing_but_the_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, expected = outcome(tmp_path / "whole", monkeypatch, -1)
+    for calls in count():
+        has_struck, found = outcome(tmp_path / str(calls), monkeypatch, calls)
+        assert found == expected, calls
+        if not has_struck:
+            break
+    assert calls > 10
+
+
+async def test_a_flush_waits_for_a_descriptor(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disk = LocalDisk(open_files_max=1)
+    log = open_log(tmp_path / "t-0", disk=disk)
+    append(log, batch())
+    disk.open(f"{tmp_path}/other").close()  # takes the log's descriptor
+    real_open, refusals = os.open, iter(range(3))
+
+    def open_later(*arguments: Any) -> int:
+        if next(refusals, None) is not None:
+            raise OSError(errno.ENFILE, os.strerror(errno.ENFILE))
+        return real_open(*arguments)
+
+    monkeypatch.setattr(os, "open", open_later)
+    assert await log.flush() == log.log_end_offset
+    log.close()
+    disk.close()
+
+
+def test_regions_beyond_the_limit_are_read_or_lost_but_never_wrong(tmp_path: Path) -> None:
+    disk, regions = LocalDisk(open_files_max=2), []
+    files = [disk.open(f"{tmp_path}/{number}") for number in range(9)]
+    for number, file in enumerate(files):
+        file.append((b"%d" % number,))
+        regions.append(file.region(0, 1))
+    files[0].close()
+    assert not regions[0].intact
+    assert b"".join(region.read(0, 1) for region in regions[1:]) == b"12345678"
+    for file, region in zip(files, regions, strict=True):
+        region.release()
+        file.close()
