@@ -10,12 +10,13 @@ from typing import Any, TypeVar
 from harness.consumer_scenario import Body, World, scenario
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.coordinators.share.state import SharePartitionKey
+from minikafka.coordinators.share.state import SharePartitionKey, StateBatch
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import initialize_share_group_state as initialize
 from minikafka.protocol.messages import read_share_group_state_summary as summary
 from minikafka.protocol.messages import share_acknowledge, share_fetch
+from minikafka.protocol.messages import write_share_group_state as write
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.types import ZERO_UUID, Message
@@ -141,6 +142,12 @@ class Queue:
             lambda: self.ask_coordinator(ApiKey.INITIALIZE_SHARE_GROUP_STATE, data),
             lambda result: not result.error_code,
         )
+
+    async def store(self, start_offset: int, *batches: tuple[int, ...], **fields: Any) -> int:
+        """Write as a former leader of the first partition; the error code."""
+        data = write.PartitionData(start_offset=start_offset, **{"state_epoch": 1} | fields)
+        data.state_batches = [write.StateBatch(**StateBatch(*each)._asdict()) for each in batches]
+        return int((await self.ask_coordinator(ApiKey.WRITE_SHARE_GROUP_STATE, data)).error_code)
 
     async def finished(self) -> int:
         """How many offsets of the first partition are stored as finished."""

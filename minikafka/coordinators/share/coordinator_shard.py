@@ -187,11 +187,11 @@ class ShareCoordinatorShard:
         if data.state_epoch != UNKNOWN and data.state_epoch < state.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         start_offset, complete_count = data.start_offset, data.delivery_complete_count
-        if start_offset < state.start_offset:
+        if start_offset == UNKNOWN:
+            start_offset = state.start_offset
+        elif start_offset < state.start_offset:
             # It was overtaken by a later write, and must not bring finished records back.
             start_offset, complete_count = state.start_offset, state.delivery_complete_count
-        elif start_offset == state.start_offset:
-            complete_count = max(complete_count, state.delivery_complete_count)
         batches = combine(state_batches(data.state_batches), start_offset)
         update = Update(state.leader_epoch, start_offset, complete_count, batches)
         decision.records.append(self._record(key, state, update, now))

@@ -115,18 +115,21 @@ class SharePartition:
         self._archive_available(in_flight.start_offset, batches.first_offset - 1)  # compacted away
         acquired: list[Acquired] = []
         lock = partial(_lock, demand.member_id, now_ms + config.record_lock_duration_ms, acquired)
-        wanted = demand.max_records
+        wanted, begun = demand.max_records, None
         for available in [each for each in in_flight.ranges if each.delivery.state is _AVAILABLE]:
+            offsets = available.delivery.first_acquired
             late_size = _late_attempt_size(available.delivery, config.delivery_count_limit)
-            if late_size and acquired:
+            if (late_size and acquired) or (wanted <= 0 and offsets != begun):
                 break
             last = _last_to_acquire(available, wanted, late_size, demand, batches)
             if last < available.first_offset:
                 break
             self._lock_available(available.first_offset, last, batches, lock)
             wanted -= last - available.first_offset + 1
-            if late_size or wanted <= 0 or last < available.last_offset:
+            if late_size or last < available.last_offset:
                 break
+            # What has gone out together does so again, unless the limit is strict.
+            begun = None if demand.is_record_limit else offsets or None
         else:
             first, wanted = in_flight.end_offset, min(wanted, self._room(config))
             if wanted > 0 and (last := self._admit(wanted, demand, batches)) >= first:
@@ -315,6 +318,5 @@ def _last_to_acquire(
         last = min(last, first + late_size - 1)
     if demand.is_record_limit:
         last = min(last, first + wanted - 1)
-    # What has gone out together does so again; what never has, goes by the batch.
-    reach = last if delivery.delivery_count else min(last, first + wanted - 1)
+    reach = last if delivery.first_acquired else min(last, first + wanted - 1)
     return min(last, batches.end_of_batch(reach))

@@ -14,17 +14,6 @@ from minikafka_client import NewTopic, Producer
 RECORD_LIMIT = {"share_acquire_mode": 1}
 
 
-async def store(queue, start_offset, *batches, **fields):
-    """Write as a former leader; the error code."""
-    names = ("first_offset", "last_offset", "delivery_state", "delivery_count")
-    data = write.PartitionData(
-        start_offset=start_offset,
-        state_batches=[write.StateBatch(**dict(zip(names, b, strict=True))) for b in batches],
-        **{"state_epoch": 1} | fields,
-    )
-    return (await queue.ask_coordinator(ApiKey.WRITE_SHARE_GROUP_STATE, data)).error_code
-
-
 @queue_scenario()
 async def test_a_worker_gets_whole_batches_or_exactly_its_limit(queue, world):
     await queue.create()
@@ -101,7 +90,7 @@ async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
 
 
 @queue_scenario()
-async def test_only_a_worker_that_reads_uncommitted_gets_aborted_records(queue, world):
+async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world):
     await queue.create(isolation_level="read_committed")
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         for end in (producer.abort_transaction, producer.commit_transaction):
@@ -112,7 +101,7 @@ async def test_only_a_worker_that_reads_uncommitted_gets_aborted_records(queue, 
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
     assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
-    assert await queue.finished() == 2
+    assert (await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])), await queue.finished()) == (0, 6)
 
 
 @queue_scenario()
@@ -132,7 +121,7 @@ async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
     """KAFKA-18494: records that were only held lie as gaps between those that are stored."""
     await queue.create()
     await queue.put(10, 10)
-    assert await store(queue, 2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
+    assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
     worker = await queue.worker()
     assert await worker.take() == [(2, 4, 1), (8, 11, 1), (12, 13, 3), (16, 19, 1)]
 
@@ -142,7 +131,7 @@ async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world
     """KAFKA-17210: it filled the window for ever. And a fetch of no partition got no answer."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(150, 5)
-    assert await store(queue, 0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
+    assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
     worker = await queue.worker()
     assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], 0)
     assert await worker.take() == [(150, 154, 1)]
@@ -210,18 +199,10 @@ async def test_the_coordinator_fences_and_merges(queue, world):
 
     await queue.create(start_offset=10)
     assert (await stored(), await stored(2)) == ((10, []), ErrorCode.FENCED_LEADER_EPOCH)
-    assert await store(queue, 11, leader_epoch=2) == ErrorCode.FENCED_LEADER_EPOCH
-    assert await store(queue, 11, leader_epoch=3, state_epoch=0) == ErrorCode.FENCED_STATE_EPOCH
-    await store(queue, 12, (10, 20, 0, 1), leader_epoch=3)
-    await store(queue, -1, (14, 15, 2, 1), leader_epoch=3)
+    assert await queue.store(11, leader_epoch=2) == ErrorCode.FENCED_LEADER_EPOCH
+    assert await queue.store(11, leader_epoch=3, state_epoch=0) == ErrorCode.FENCED_STATE_EPOCH
+    await queue.store(12, (10, 20, 0, 1), leader_epoch=3)
+    await queue.store(-1, (14, 15, 2, 1), leader_epoch=3)
     assert await stored() == (12, [(12, 13, 0), (14, 15, 2), (16, 20, 0)])
     await queue.initialize(2, state_epoch=2)
     assert await stored() == (2, [])
-
-
-@queue_scenario()
-async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
-    await queue.create()
-    assert await store(queue, 12, delivery_complete_count=0) == 0
-    assert await store(queue, 5, (7, 8, 2, 1), delivery_complete_count=2) == 0
-    assert await queue.finished() == 12

@@ -80,6 +80,14 @@ async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, wor
 
 
 @queue_scenario(simulated="1")
+async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
+    await queue.create()
+    assert await queue.store(12, delivery_complete_count=0) == 0
+    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == 0
+    assert await queue.finished() == 12
+
+
+@queue_scenario(simulated="1")
 async def test_a_release_wakes_a_worker_that_waits_and_none_that_has_hung_up(queue, world):
     await queue.create()
     await queue.put(1)
