@@ -15,8 +15,8 @@ from minikafka.api.partitions.leader_hints import add_leader_hints
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.dispatch.throttling import MeteredContext
-from minikafka.metadata.features import SHARE_VERSION
-from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.metadata.features import SHARE_VERSION, require_feature
+from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import share_acknowledge, share_fetch
 from minikafka.protocol.messages.share_acknowledge import (
@@ -52,10 +52,10 @@ _RIGHTS: Final = (Right.READ_GROUP, Right.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
-    """The code at the top, without text or partitions."""
-    response: Any = response_class(context.api_key)()
-    response.error_code = int(error.code)
-    return response  # type: ignore[no-any-return]  # of either API
+    """The code at the top, without partitions; a text only where it says what to do."""
+    kind = ShareFetchResponse if context.api_key == ApiKey.SHARE_FETCH else ShareAcknowledgeResponse
+    text = error.message if error.code == ErrorCode.UNSUPPORTED_VERSION else None
+    return kind(error_code=int(error.code), error_message=text)
 
 
 @handles(ApiKey.SHARE_FETCH, refusal=refuse, checks=_RIGHTS)
@@ -73,6 +73,8 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if epoch != INITIAL_EPOCH:
         session = manager.sessions.advance(group_id, member_id, epoch)
+    elif context.exchange.closed:  # Nothing would end its session.
+        return
     else:
         try:
             session = manager.open_session(group_id, member_id, context.exchange.connection)
@@ -117,8 +119,7 @@ def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> No
 
 def _member(context: RequestContext, request: Request) -> tuple[str, str]:
     """(group id, member id) of a request that may be served."""
-    if not context.services.image.features.get(SHARE_VERSION):
-        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
+    require_feature(context.services.image.features, SHARE_VERSION)
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     context.caller.require(Right.READ_GROUP, request.group_id)
@@ -173,7 +174,7 @@ def _fetch(
     acknowledged: Acknowledged,
 ) -> None:
     respond = partial(_respond, context, request, session, acknowledged)
-    if session.is_closed or request.is_renew_ack:
+    if session.is_closed:
         respond({})
         return
     max_bytes = min(request.max_bytes, context.services.settings.fetch_max_bytes)

@@ -86,17 +86,14 @@ class ShareCoordinatorShard:
         return list(self.states)
 
     def remove_expired(
-        self,
-        decision: Decision,
-        now: CurrentTime,
-        keys: Collection[SharePartitionKey] | None = None,
+        self, decision: Decision, now: CurrentTime, keys: Collection[SharePartitionKey]
     ) -> None:
         """Write old snapshots anew, which would keep all behind them from being pruned.
 
         This also removes what was kept for a topic that was deleted while nobody coordinated.
         """
         cold_ms = now.wall_ms - self._settings.share_coordinator_cold_partition_snapshot_interval_ms
-        for key in filter(self.states.__contains__, self.expirable() if keys is None else keys):
+        for key in filter(self.states.__contains__, keys):
             state = self.states[key]
             if key.topic_id not in self._image.topics_by_id:
                 decision.records.append(records.tombstone(key))

@@ -64,7 +64,8 @@ class ShareSession:
 
     def changed(self, place: TopicIdPartition) -> None:
         """There may be something to acquire."""
-        self.candidates[place] = None
+        if place in self.partitions:
+            self.candidates[place] = None
 
     def move_to_end(self, place: TopicIdPartition) -> None:
         """It has had its turn."""

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from minikafka.settings.group_configs import DeliveryConfig
 
 _MAX_UNKNOWN_PARTITIONS: Final = 1000
-"""Of partitions that do not exist a session remembers no more."""
+"""A session that names more ends with their errors: it would have to remember them all."""
 
 
 class AcquiredRecords(NamedTuple):
@@ -131,8 +131,8 @@ class DelayedShareFetch:
                 except KafkaError as error:
                     self._results[place] = error
                     unknown_count += error.code in UNRESOLVED
-                    if error.code in UNRESOLVED and unknown_count > _MAX_UNKNOWN_PARTITIONS:
-                        self._manager.forget(session, place)
+        if unknown_count > _MAX_UNKNOWN_PARTITIONS:
+            self._manager.close_session(session)
 
     def _try(self) -> bool:
         """Acquire if there is enough; whether to answer. Unknown partitions wait, too."""

@@ -134,7 +134,7 @@ class LedSharePartition:
             # The purgatory tries the last watcher first.
             self.watchers = {session: self.watchers[session]} | self.watchers
         else:
-            self._wake()
+            self._parts.loop.call_soon(self._wake)  # when that fetch waits
         self._proceed()
 
     def acknowledge(

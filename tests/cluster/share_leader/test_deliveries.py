@@ -7,7 +7,6 @@ from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scen
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import read_share_group_state as read
-from minikafka.protocol.messages import write_share_group_state as write
 from minikafka.protocol.messages.share_fetch import ForgottenTopic
 from minikafka_client import NewTopic, Producer
 
@@ -101,7 +100,10 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
     assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
-    assert (await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])), await queue.finished()) == (0, 6)
+    assert (
+        await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])),
+        await queue.finished(),
+    ) == (0, 6)
 
 
 @queue_scenario()

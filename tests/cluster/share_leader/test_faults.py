@@ -9,7 +9,7 @@ from harness.share_worker import ACCEPT, RELEASE, queue_scenario, settled
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.share_fetch import FetchPartition, FetchTopic
-from minikafka_client import NewTopic, TopicPartition
+from minikafka_client import NewTopic, Producer, TopicPartition
 
 REPLICATED = {
     "share.coordinator.state.topic.replication.factor": "3",
@@ -139,13 +139,28 @@ async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, wo
     worker = await queue.worker()
     await worker.fetch(partitions=(1,))  # without a state
     assert worker.partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    many = [FetchPartition(partition_index=index) for index in range(1500)]
-    await worker.fetch(topics=[FetchTopic(topic_id=UUID(int=7), partitions=many)])
-    assert [each.error_code for each in worker.partitions].count(100) == 1500
+    unknown = FetchTopic(topic_id=UUID(int=7), partitions=[FetchPartition()])
+    await worker.fetch(topics=[unknown])
     assert await worker.fetch(batch_size=0) == [(0, 0, 1)]
-    assert len(worker.partitions) == 1 + 1000
+    assert sorted(each.error_code for each in worker.partitions) == [0, 3, 100]
     await worker.fetch(share_acquire_mode=2)
     assert worker.response.error_code == ErrorCode.INVALID_REQUEST
+    await worker.fetch(partitions=range(2, 1002))
+    assert await worker.acknowledge() == ErrorCode.SHARE_SESSION_NOT_FOUND
+
+
+@queue_scenario(simulated="1")
+async def test_a_fetch_goes_on_behind_a_long_aborted_transaction(queue, world):
+    await queue.create(isolation_level="read_committed")
+    async with Producer(world.bootstrap, transactional_id=world.name) as producer:
+        await producer.begin_transaction()
+        for _ in range(5):
+            await producer.send_many(world.name, [b"a", b"b"], partition=0)
+        await producer.abort_transaction()
+    await asyncio.sleep(1)
+    worker = await queue.worker()
+    async with asyncio.timeout(1):
+        assert await worker.fetch(max_records=1, max_wait_ms=20_000) == [(10, 10, 1)]
 
 
 @queue_scenario(simulated="1")
