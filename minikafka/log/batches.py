@@ -119,7 +119,7 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
             if len(chunk) < HEADER_BYTES:
                 raise NoBatchError(position, "the file ends inside of a header")
         header = with_time(read_header(chunk, at))
-        _check_header(header, position, end)
+        check_header(header, position, end)
         yield position, header
         position += header.size_bytes
         at += header.size_bytes
@@ -144,7 +144,7 @@ def scan_batches(
         header = read_header(chunk, at)
         if header.magic != MAGIC and _is_legacy(file, position, header):
             raise CorruptLogError(path, position, f"message format v{header.magic}, v2 is needed")
-        _check_header(header, position, end)
+        check_header(header, position, end)
         header = with_time(header)
         size = header.size_bytes
         if at + size > len(chunk):
@@ -179,7 +179,8 @@ def _is_legacy(file: DataFile, position: int, header: BatchHeader) -> bool:
     return zlib.crc32(message[_LEGACY_CRC_BYTES:]) == crc
 
 
-def _check_header(header: BatchHeader, position: int, end: int) -> None:
+def check_header(header: BatchHeader, position: int, end: int) -> None:
+    """NoBatchError unless a batch with this header can lie at `position` and end by `end`."""
     length = header.batch_length
     if header.magic != MAGIC or length < _MINIMUM_LENGTH or header.last_offset_delta < 0:
         raise NoBatchError(position, f"magic {header.magic}, length {length}")

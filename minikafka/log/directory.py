@@ -42,7 +42,7 @@ _LOG = logging.getLogger("minikafka.log")
 
 NO_BROKER_EPOCH = -1
 
-_LOCK = ".lock"
+LOCK_FILE = ".lock"
 
 
 class LogDirectory:
@@ -107,7 +107,7 @@ class LogDirectory:
                 path, f"belongs to cluster {meta.cluster_id}, this is cluster {cluster_id}"
             )
         try:
-            lock = disk.lock(f"{path}/{_LOCK}")
+            lock = disk.lock(f"{path}/{LOCK_FILE}")
         except BlockingIOError:
             raise LogDirectoryError(path, "another process holds its lock") from None
         try:

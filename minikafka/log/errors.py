@@ -1,6 +1,7 @@
 """What can be wrong with the files of a log."""
 
 from errno import EDQUOT, ENOSPC
+from shlex import quote
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.descriptors import lacks_descriptors
@@ -50,3 +51,9 @@ class BatchAroundStartError(Exception):
 def is_shortage(error: OSError) -> bool:
     """Whether there is merely no room or no descriptor: nothing is damaged, and it passes."""
     return error.errno in (ENOSPC, EDQUOT) or lacks_descriptors(error)
+
+
+def repair_hint(directory: str) -> str:
+    """For a log line about damage in the partition that lies in `directory`."""
+    command = f"minikafka storage repair {quote(directory)}"
+    return f"to skip what is broken, stop the node and run: {command}"

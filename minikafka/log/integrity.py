@@ -18,7 +18,7 @@ from minikafka.log.producers.state import ProducerStates
 from minikafka.log.segment import Segment
 from minikafka.log.segments import index_of_segment
 from minikafka.log.transaction_index import AbortedTransaction
-from minikafka.records.batch import CONTROL_BIT
+from minikafka.records.batch import CONTROL_BIT, has_valid_crc
 
 _LOG = logging.getLogger("minikafka.log")
 
@@ -56,14 +56,23 @@ def verify_preexisting(
                 )
             next_offset = header.next_offset
     except NoBatchError as fault:
-        error = segment.corrupt(fault)
-        if not segment.is_corruption_logged:
-            segment.is_corruption_logged = True
-            _LOG.error("%s: corrupt at byte %d: %s", error.path, error.offset, error.reason)
-        raise error from fault
+        raise segment.corrupt(fault) from fault
     if not resumes:
         segment.verified_from = position
     segment.verified_to, segment.verified_next_offset = stop, next_offset
+
+
+def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
+    """Check the CRC of the batch that a read begins with, if the read before began there too.
+
+    Records are served without being opened, and readers check them. One that cannot get past a
+    batch asks for it again: then the log must say what is wrong. Raises CorruptLogError.
+    """
+    is_repeated, segment.last_read_position = segment.last_read_position == position, position
+    if is_repeated and position != segment.crc_verified_position:
+        if not has_valid_crc(segment.file.pread(size, position)):
+            raise segment.corrupt(NoBatchError(position, "the batch does not fit its CRC"))
+        segment.crc_verified_position = position
 
 
 def verified_aborted_transactions(

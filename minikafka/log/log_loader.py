@@ -50,16 +50,17 @@ def load(
     producer_expiration_ms: int,
     wall_ms: int,
     may_have_gaps: bool,
+    keep_below: int = 0,
 ) -> LoadedLog:
     """Open the files of one log, repairing what needs it.
 
     `may_have_gaps` is true of compacted logs: whole offsets may be missing there. Raises
-    CorruptLogError for what must not be cut away: an old message format, or a sealed segment that
-    cannot be read.
+    CorruptLogError for what must not be cut away: an old message format, a sealed segment that
+    cannot be read, or damage before the offset `keep_below`.
     """
     names = {status.name: status for status in disk.scan(directory)}
     _remove_leftovers(disk, directory, names)
-    segments = _attach_segments(disk, directory, names)
+    segments = attach_segments(disk, directory, names)
     epochs = read_leader_epochs(disk, directory)
     loaded = LoadedLog(
         segments,
@@ -85,6 +86,7 @@ def load(
             log_start_offset=log_start_offset,
             index_interval_bytes=settings.index_interval_bytes,
             may_have_gaps=may_have_gaps,
+            keep_below=keep_below,
             wall_ms=wall_ms,
         )
     loaded.snapshots.delete_above(loaded.log_end_offset)
@@ -157,7 +159,8 @@ def _finish_swap(
             names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
 
 
-def _attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
+def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
+    """The segments among these files of `directory`, in order; none is opened."""
     segments = []
     for base in sorted(_offsets_of(names, LOG_SUFFIX)):
         stem = f"{base:020d}"
@@ -189,11 +192,14 @@ def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
 
 def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> bool:
     """Whether the log does; sets the log end offset."""
+    active.is_corruption_logged = True  # what is found here, recovery deals with
     try:
         loaded.log_end_offset = _end_offset(active, may_have_gaps)
     except CorruptLogError as fault:
         _LOG.error("%s: not what a clean stop leaves, recovering the segment", fault)
         return False
+    finally:
+        active.is_corruption_logged = False
     return True
 
 

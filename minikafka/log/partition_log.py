@@ -110,14 +110,16 @@ class PartitionLog:
         recovery_point: int = 0,
         log_start_offset: int = 0,
         was_compacted: bool = False,
+        keep_below: int = 0,
         random: Random | None = None,
     ) -> "PartitionLog":
         """Open the log in `directory_path`, or begin one there.
 
         `clean`, `recovery_point` and `log_start_offset` come from the log directory's marker and
         checkpoints; the metadata log is always opened as not clean, from 0. Offsets may be missing
-        from a log that `was_compacted`, whatever its policy is now. `random` spreads
-        `segment.jitter.ms`. Raises CorruptLogError and OSError.
+        from a log that `was_compacted`, whatever its policy is now. Recovery cuts no
+        damage before the offset `keep_below`. `random` spreads `segment.jitter.ms`.
+        Raises CorruptLogError and OSError.
         """
         if not disk.exists(directory_path):
             disk.mkdir(directory_path)
@@ -131,6 +133,7 @@ class PartitionLog:
             producer_expiration_ms=producer_expiration_ms,
             wall_ms=wall_ms,
             may_have_gaps=was_compacted or "compact" in settings.cleanup_policy,
+            keep_below=keep_below,
         )
         segments = LogSegments(disk, directory_path, loaded.segments, settings, random, wall_ms)
         log = cls(disk, directory_path, topic, partition, segments, loaded)

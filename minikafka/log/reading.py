@@ -4,7 +4,11 @@ from bisect import bisect_left
 from operator import attrgetter
 
 from minikafka.log.batches import begins_with_batch
-from minikafka.log.integrity import verified_aborted_transactions, verify_preexisting
+from minikafka.log.integrity import (
+    verified_aborted_transactions,
+    verify_if_read_again,
+    verify_preexisting,
+)
 from minikafka.log.leader_epochs import LeaderEpochs
 from minikafka.log.log_state import LogState
 from minikafka.log.lookups import RecordPosition, first_at_or_after, latest
@@ -88,6 +92,7 @@ class LogReader:
             # Where no batch holds the offset, one before may be it, its base offset damaged.
             start = position if first_offset <= offset else 0
             self._verify(segment, start, position + first_size)
+            verify_if_read_again(segment, position, first_size)
         size = self._bytes_below(segment, max_offset) - position
         if size <= 0 or first_offset >= max_offset:
             return NOTHING

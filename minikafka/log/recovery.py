@@ -3,11 +3,14 @@
 Every batch from the segment of the recovery point on is read and its CRC checked. The log is cut at
 the first that is torn or damaged, later segments go, and indexes, producer state and leader epochs
 are made anew from what remains. What lies below the recovery point was flushed and is believed.
+What is cut stays beside the log (`damage.cut_files`).
 """
 
 import logging
 
 from minikafka.log.batches import NoBatchError, scan_batches
+from minikafka.log.damage.cut_files import CutBytes, CutFiles, examine_cut
+from minikafka.log.errors import CorruptLogError, is_shortage
 from minikafka.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.log.markers import read_marker
 from minikafka.log.producers.recovery import rebuild_producers
@@ -50,9 +53,14 @@ def recover(
     log_start_offset: int,
     index_interval_bytes: int,
     may_have_gaps: bool,
+    keep_below: int,
     wall_ms: int,
 ) -> None:
-    """Read the segments from the one of index `first` on; cut the log at the first fault."""
+    """Read the segments from the one of index `first` on; cut the log at the first fault.
+
+    CorruptLogError instead of a cut before the offset `keep_below`.
+    """
+    cut_files = CutFiles(disk, directory, wall_ms)
     segments, snapshots = loaded.segments, loaded.snapshots
     base = segments[first].base_offset
     # Snapshots beyond the first segment to be read may know producers of what is about to be cut.
@@ -74,25 +82,22 @@ def recover(
         if at > first:
             if segment.base_offset != end and not may_have_gaps:
                 reason = f"the log ends at {end}, and nothing leads to {segment.base_offset}"
-                _delete_from(disk, directory, segments, at, reason)
+                if end < keep_below:
+                    raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
+                _drop_from(cut_files, segments, at, reason)
                 break
             snapshots.write(segment.base_offset, loaded.producers)
-        size = segment.size
         next_base, following = _LAST_OFFSET_LIMIT, None
         if at + 1 < len(segments):
             next_base, following = segments[at + 1].base_offset, _first_batch(segments[at + 1])
         end, fault = recovery.run(segment, max(end, segment.base_offset), next_base, following)
         if fault is not None:
-            _delete_from(disk, directory, segments, at + 1, "the log was cut before it")
-            _LOG.warning(
-                "%s: cut at offset %d, %d bytes dropped from byte %d on: %s",
-                segment.files.path(LOG_SUFFIX),
-                end,
-                size - segment.size,
-                segment.size,
-                fault,
-            )
-            segment.truncate_file()
+            cut = examine_cut(segment.file, segment.size, segment.base_offset)
+            # A file that merely ends early may be a copy, taken while it was written.
+            if end < keep_below and not (cut.is_torn and segment is segments[-1]):
+                raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
+            _drop_from(cut_files, segments, at + 1, "the log was cut before it")
+            _cut_segment(cut_files, segment, end, fault, cut)
             break
     loaded.log_end_offset = end
 
@@ -108,19 +113,47 @@ def _first_batch(segment: Segment) -> BatchHeader | None:
     return None
 
 
-def _delete_from(disk: Disk, directory: str, segments: list[Segment], at: int, reason: str) -> None:
-    """Remove the segments from index `at` on, the last one first: a crash must not leave a hole.
+def _cut_segment(
+    cut_files: CutFiles, segment: Segment, end_offset: int, fault: str, cut: CutBytes
+) -> None:
+    """Cut the `.log` behind its good batches. A full disk does not keep a log from opening."""
+    file, kept = segment.file, "only zeros"
+    if cut.end > segment.size:
+        try:
+            kept = f"{cut}, kept in {cut_files.keep_bytes(file, segment.size, cut.end, end_offset)}"
+        except OSError as error:
+            if not is_shortage(error):
+                raise
+            kept = f"{cut}, not kept: {error.strerror}"
+    _LOG.warning(
+        "%s: cut at offset %d, %d bytes dropped from byte %d on: %s; they hold %s",
+        segment.files.path(LOG_SUFFIX),
+        end_offset,
+        file.size - segment.size,
+        segment.size,
+        fault,
+        kept,
+    )
+    segment.truncate_file()
+
+
+def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
+    """Take out the segments from index `at` on, the last one first: a crash must not leave a hole.
 
     They are gone for good before the segment in front of them is cut or written on.
     """
-    deleted = segments[at:]
-    for segment in reversed(deleted):
-        _LOG.warning("%s: deleted, %s", segment.files.path(LOG_SUFFIX), reason)
+    dropped = segments[at:]
+    for segment in reversed(dropped):
+        path, kept = segment.files.path(LOG_SUFFIX), "nothing"
+        cut = examine_cut(segment.file, 0, segment.base_offset)
         segment.close()
+        if cut.end:
+            kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
+        _LOG.warning("%s: deleted, %s; it holds %s", path, reason, kept)
         segment.files.remove()
     del segments[at:]
-    if deleted:
-        disk.fsync_dir_now(directory)
+    if dropped:
+        cut_files.flush()
 
 
 class SegmentRecovery:

@@ -8,7 +8,7 @@ import logging
 from collections.abc import Iterator
 
 from minikafka.log.batches import NoBatchError, batch_holding, find_batch, walk_headers
-from minikafka.log.errors import CorruptLogError
+from minikafka.log.errors import CorruptLogError, repair_hint
 from minikafka.log.indexes import OffsetIndex, TimeEntry, TimeIndex
 from minikafka.log.segment_files import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, SegmentFiles
 from minikafka.log.transaction_index import TransactionIndex
@@ -43,6 +43,7 @@ class Segment:
         "_time_index",
         "base_offset",
         "bytes_since_index_entry",
+        "crc_verified_position",
         "created_ms",
         "files",
         "first_timestamp",
@@ -52,6 +53,7 @@ class Segment:
         "is_corruption_logged",
         "largest",
         "last_offset_limit",
+        "last_read_position",
         "preexisting_bytes",
         "roll_at",
         "size",
@@ -90,6 +92,7 @@ class Segment:
         self.preexisting_bytes = size
         self.verified_from = self.verified_to = 0
         self.verified_next_offset = base_offset
+        self.last_read_position = self.crc_verified_position = -1
         self.is_corruption_logged = False
         self.indexes_written = False
         self.roll_at = ROLL_TIME_UNKNOWN
@@ -316,8 +319,13 @@ class Segment:
             raise self.corrupt(fault) from fault
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """The error that names this segment's `.log` and what is wrong where."""
-        return CorruptLogError(self.files.path(LOG_SUFFIX), fault.position, fault.reason)
+        """The error that names this `.log` and what is wrong where; the first one is logged."""
+        path = self.files.path(LOG_SUFFIX)
+        if not self.is_corruption_logged:
+            self.is_corruption_logged = True
+            hint = repair_hint(path.rpartition("/")[0])
+            _LOG.error("%s: corrupt at byte %d: %s; %s", path, fault.position, fault.reason, hint)
+        return CorruptLogError(path, fault.position, fault.reason)
 
     # -- the end ----------------------------------------------------------------------------------
 

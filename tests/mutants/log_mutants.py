@@ -97,7 +97,7 @@ CRASHES: dict[str, Mutant] = {
         DirectoryCheckpoints, "write_recovery_points", _checkpoint_log_ends
     ),
     "torn tail not cut": _instead(Segment, "truncate_file", _nothing),
-    "segments kept behind a cut": _instead(minikafka.log.recovery, "_delete_from", _nothing),
+    "segments kept behind a cut": _instead(minikafka.log.recovery, "_drop_from", _nothing),
     "deletion answered before its checkpoint": _instead(
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
     ),

@@ -246,7 +246,8 @@ class ReplicaFetcher:
                 wall_ms = context.wall_clock.now_ms()
                 log.append_replicated(records, wall_ms, may_have_gaps=log.may_have_gaps)
             except CorruptRecordError as error:
-                logger.error("%r: leader %d sent %s", partition, self._leader_id, error)
+                hint = "if it is broken on its disk, `minikafka storage repair` there skips it"
+                logger.error("%r: leader %d sent %s; %s", partition, self._leader_id, error, hint)
                 self._pause(fetch_state)
                 return
             fetch_state.failures = 0

@@ -7,6 +7,7 @@ import pytest
 
 from minikafka.cli.main import main
 from minikafka.log.indexes import OffsetIndex, TimeIndex
+from minikafka.protocol.coordinator_records import GROUP, encode_key, encode_value
 from minikafka.records.builder import build_batch
 
 NAME = "00000000000000000000"
@@ -119,3 +120,15 @@ def test_other_files(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert "epoch: 0 startOffset: 0\nepoch: 3 startOffset: 2\n" in printed
     assert f"{snapshot}: damaged" in complaints
     assert f"Ignoring unknown file {other}" in complaints
+
+
+def test_a_record_of_a_streams_group(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    """The expected text is that of Kafka 4.3's tool."""
+    key, value = encode_key(GROUP.key_class(23)()), encode_value(GROUP.value_class(23)(), 0)
+    path = tmp_path / f"{NAME}.log"
+    path.write_bytes(build_batch([(1, key, value, ())]))
+    assert main(["dump-log", "--offsets-decoder", str(path)]) == 0
+    assert capfd.readouterr().out.endswith(
+        'key: {"type":"23","data":{"groupId":""}} '
+        'payload: {"version":"0","data":{"epoch":0,"subtopologies":[]}}\n'
+    )

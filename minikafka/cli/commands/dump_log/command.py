@@ -17,6 +17,7 @@ from minikafka.cli.commands.dump_log.indexes import IndexDump
 from minikafka.cli.commands.dump_log.segments import SegmentDump
 from minikafka.cli.exits import FAILED, OK, UsageError
 from minikafka.log.checkpoints import LEADER_EPOCHS
+from minikafka.log.damage.cut_files import CUT_SUFFIX
 
 _Dump = Callable[[LogFile], Iterator[Entry]]
 
@@ -63,6 +64,7 @@ def _dumps(options: Namespace, findings: Findings) -> dict[str, _Dump]:
     )
     return {
         ".log": segment.entries,
+        CUT_SUFFIX: segment.entries,
         ".checkpoint": segment.entries,
         ".index": index.offset_index,
         ".timeindex": index.time_index,

@@ -33,6 +33,10 @@ class LogFile:
             raise ToolError(f"{self.path}: the name does not begin with an offset")
         return int(number)
 
+    def read(self, size: int, position: int) -> bytes:
+        """Up to `size` bytes from `position`."""
+        return bytes(self.content[position : position + size])
+
     def beside(self, suffix: str) -> LogFile:
         """The file of the same segment with another suffix. OSError if there is none."""
         return LogFile(str(Path(self.path).with_suffix(suffix)))

@@ -16,6 +16,7 @@ from minikafka.cli.commands.dump_log.entries import (
     compact_json,
 )
 from minikafka.cli.commands.dump_log.files import LogFile
+from minikafka.log.damage.scan import Damage, WholeBatch, scan_for_damage
 from minikafka.protocol.codec import decode
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json
@@ -25,8 +26,9 @@ from minikafka.protocol.records.raft.snapshot_footer_record import SnapshotFoote
 from minikafka.protocol.records.raft.snapshot_header_record import SnapshotHeaderRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.types import Message
+from minikafka.raft.snapshots import SUFFIX as SNAPSHOT_SUFFIX
 from minikafka.raft.snapshots import parse_snapshot_name
-from minikafka.records.batch import BatchHeader, has_valid_crc, walk
+from minikafka.records.batch import BatchHeader, walk
 from minikafka.records.control import ControlType, decode_control_key, decode_end_transaction
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
@@ -59,47 +61,55 @@ class SegmentDump:
         self._with_metadata = with_metadata
         self._decoder = decoder
         self._max_bytes = max_bytes
+        self._last_offset = -1
 
     def entries(self, file: LogFile) -> Iterator[Entry]:
-        """The file's title, batches and records, in order."""
+        """The file's title, batches and records, in order, also those behind damage."""
         title = _title(file)
         if title is not None:
             yield title
-        content = file.content
-        size = len(content) if self._max_bytes is None else min(self._max_bytes, len(content))
-        end, last_offset = 0, -1
-        batches = walk(content)
-        while (found := self._next(batches, file, end)) is not None:
-            position, header = found
-            if position + header.size_bytes > size:
-                break
-            batch = content[position : position + header.size_bytes]
-            is_valid = has_valid_crc(batch)
-            yield BatchEntry(position, header, is_valid)
-            end = position + header.size_bytes
-            where = f"offset {header.base_offset} at byte {position}"
-            if not is_valid:
-                self._findings.damage(file.path, where, "the batch does not fit its CRC")
-            if self._with_records:
-                for record in self._records(file, where, batch):
-                    if record.offset != last_offset + 1:
-                        self._findings.gap(file.path, last_offset, record.offset)
-                    last_offset = record.offset
-                    yield self._record(file, header, record)
-        left = len(content) - end
-        if left and self._max_bytes is None:
-            text = f"Found {left} invalid bytes at the end of {file.name}"
-            self._findings.damage(file.path, f"byte {end}", f"{left} bytes are no whole batch")
-            yield Note(text, {"kind": "invalid bytes", "position": end, "size": left})
+        self._last_offset = -1
+        size = len(file.content)
+        limit = size if self._max_bytes is None else self._max_bytes
+        # The batches of a snapshot count from 0, whatever its name says.
+        base_offset = 0 if file.suffix == SNAPSHOT_SUFFIX else file.base_offset
+        for part in scan_for_damage(file.read, 0, size, base_offset):
+            if part.position + part.size > limit:
+                return
+            if isinstance(part, WholeBatch):
+                yield from self._batch(file, part.position, part.header, is_valid=True)
+            else:
+                yield from self._damage(file, part)
 
-    def _next(
-        self, batches: Iterator[tuple[int, BatchHeader]], file: LogFile, end: int
-    ) -> tuple[int, BatchHeader] | None:
+    def _damage(self, file: LogFile, damage: Damage) -> Iterator[Entry]:
+        """Batches that only fail their CRC are printed as in Kafka; other bytes are counted."""
+        start, end = damage.position, damage.position + damage.size
         try:
-            return next(batches, None)
+            for position, header in walk(file.content[:end], start):
+                yield from self._batch(file, position, header, is_valid=False)
+                start = position + header.size_bytes
         except CorruptRecordError as error:
-            self._findings.damage(file.path, f"byte {end}", error.message)
-            return None
+            self._findings.damage(file.path, f"byte {start}", error.message)
+        if left := end - start:
+            place = "the end" if end == len(file.content) else f"byte {start}"
+            self._findings.damage(file.path, f"byte {start}", f"{left} bytes are no whole batch")
+            text = f"Found {left} invalid bytes at {place} of {file.name}"
+            yield Note(text, {"kind": "invalid bytes", "position": start, "size": left})
+
+    def _batch(
+        self, file: LogFile, position: int, header: BatchHeader, *, is_valid: bool
+    ) -> Iterator[Entry]:
+        yield BatchEntry(position, header, is_valid)
+        where = f"offset {header.base_offset} at byte {position}"
+        if not is_valid:
+            self._findings.damage(file.path, where, "the batch does not fit its CRC")
+        if self._with_records:
+            batch = file.content[position : position + header.size_bytes]
+            for record in self._records(file, where, batch):
+                if record.offset != self._last_offset + 1:
+                    self._findings.gap(file.path, self._last_offset, record.offset)
+                self._last_offset = record.offset
+                yield self._record(file, header, record)
 
     def _records(self, file: LogFile, where: str, batch: memoryview) -> list[Record]:
         try:

@@ -8,7 +8,8 @@ from argparse import ArgumentParser
 def parser() -> ArgumentParser:
     """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
-        "minikafka storage", description="Format data directories, say what is in them, make ids."
+        "minikafka storage",
+        description="Format and repair data directories, say what is in them, make ids.",
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     actions.add_parser("random-uuid", help="print an id, for a cluster or a directory")
@@ -26,6 +27,7 @@ def parser() -> ArgumentParser:
         metavar="FEATURE=LEVEL",
         help="a level of a feature; may be repeated",
     )
+    _add_repair(actions.add_parser("repair", help="skip broken batches, with the node stopped"))
     telling = actions.add_parser("info", help="say whose directories these are")
     telling.add_argument("--json", action="store_true", help="print one JSON document")
     formatting = actions.add_parser("format", help="format the directories of a node")
@@ -70,3 +72,19 @@ def parser() -> ArgumentParser:
         help="the first dynamic voters, the same on each of them",
     )
     return found
+
+
+def _add_repair(repairing: ArgumentParser) -> None:
+    repairing.description = (
+        "Read every batch, say which offsets are broken, and skip them: consumers and followers "
+        "then read on behind them. The damaged bytes stay beside the log, in .cut files."
+    )
+    repairing.add_argument(
+        "paths", nargs="*", metavar="DIRECTORY", help="of a partition, or a whole log directory"
+    )
+    repairing.add_argument("-c", "--config", help="all log directories of this server.properties")
+    repairing.add_argument(
+        "--dry-run", action="store_true", help="change nothing; end with 1 if something is broken"
+    )
+    repairing.add_argument("-y", "--yes", action="store_true", help="do not ask")
+    repairing.add_argument("--json", action="store_true", help="print one JSON document")

@@ -19,6 +19,7 @@ from minikafka.cli.commands.storage.feature_lookup import feature_dependencies, 
 from minikafka.cli.commands.storage.first_credentials import first_credentials
 from minikafka.cli.commands.storage.first_features import check_kraft_version, first_levels
 from minikafka.cli.commands.storage.releases import release_name
+from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json
 from minikafka.log.checkpoints import MetaProperties, parse_uuid, uuid_text
@@ -67,13 +68,20 @@ def run(options: Namespace) -> int:
         return _print_lines(version_mapping(options.release_version))
     if options.action == "feature-dependencies":
         return _print_lines(feature_dependencies(options.features))
-    settings = _settings(options.config)
     if options.action == "info":
-        return _info(settings, as_json=options.json)
+        return _info(_settings(options.config), as_json=options.json)
     try:
-        return _format(settings, options)
+        if options.action == "repair":
+            return repair(_paths_to_repair(options), options)
+        return _format(_settings(options.config), options)
     except (StorageError, LogDirectoryError) as error:
         raise ToolError(str(error)) from error
+
+
+def _paths_to_repair(options: Namespace) -> list[str]:
+    if bool(options.paths) == bool(options.config):
+        raise UsageError("name either directories or the node's server.properties (-c)")
+    return list(options.paths or _settings(options.config).log_dirs)
 
 
 def _print_lines(lines: Iterable[str]) -> int:

@@ -1,0 +1,123 @@
+"""`minikafka storage repair`: finds broken batches in the logs of a stopped node and skips them."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from argparse import Namespace
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Any
+
+from minikafka.cli.exits import FAILED, OK, ToolError
+from minikafka.cli.terminal.output import print_json
+from minikafka.cli.terminal.question import is_agreed, is_somebody_there
+from minikafka.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
+from minikafka.log.damage.repair import LogRepair, Loss
+from minikafka.log.directory import LOCK_FILE
+from minikafka.log.offset_checkpoint import OffsetCheckpoint
+from minikafka.log.partition_directories import METADATA_TOPIC, FoundPartition, scan_partitions
+from minikafka.log.segment_files import LOG_SUFFIX
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.local_disk import LocalDisk
+
+_Found = tuple[FoundPartition, LogRepair, list[Loss]]
+
+
+def repair(paths: Sequence[str], options: Namespace) -> int:
+    """`paths` are log directories, or partitions in them. 1 if damage is left.
+
+    ToolError, LogDirectoryError, OSError.
+    """
+    with ExitStack() as stack:
+        disk = stack.enter_context(closing(LocalDisk()))
+        found: list[_Found] = []
+        for log_directory, names in _by_log_directory(paths).items():
+            try:
+                stack.callback(disk.lock(f"{log_directory}/{LOCK_FILE}").release)
+            except BlockingIOError:
+                raise ToolError(f"{log_directory} is in use: stop its node first") from None
+            found += _examine(disk, log_directory, names)
+        losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
+        told = sys.stderr if options.json else sys.stdout
+        told.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
+        told.flush()
+        is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
+        if is_repaired:
+            wall_ms = WallClock().now_ms()
+            kept = [path for _, log, own in found for path in log.skip(own, wall_ms)]
+            for loss, path in zip(losses, kept, strict=True):
+                loss["keptIn"] = path
+    if options.json:
+        print_json({"partitions": len(found), "losses": losses, "repaired": is_repaired})
+    elif is_repaired:
+        sys.stdout.write("Skipped. The damaged bytes are kept in:\n")
+        sys.stdout.writelines(f"  {loss['keptIn']}\n" for loss in losses)
+    else:
+        nothing = f"Nothing is damaged; partitions read: {len(found)}."
+        sys.stdout.write("Nothing was changed.\n" if losses else f"{nothing}\n")
+    return OK if is_repaired or not losses else FAILED
+
+
+def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
+    """The names of the wanted partitions' folders in each; the name "" stands for all."""
+    wanted: dict[str, set[str]] = {}
+    for path in (Path(each).resolve(strict=True) for each in paths):
+        if path.name.startswith(f"{METADATA_TOPIC}-"):
+            raise ToolError(
+                f"{path}: no record of the metadata can be skipped; see docs/durability.md"
+            )
+        if (path / META_PROPERTIES).exists():
+            wanted.setdefault(str(path), set()).add("")
+        elif (path.parent / META_PROPERTIES).exists():
+            wanted.setdefault(str(path.parent), set()).add(path.name)
+        else:
+            raise ToolError(f"{path} is neither a log directory nor a partition in one")
+    return wanted
+
+
+def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found]:
+    was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
+    # A clean stop leaves each recovery point at the end of its log.
+    ends = OffsetCheckpoint(disk, log_directory, RECOVERY_POINTS).offsets if was_clean else {}
+    found, _, _ = scan_partitions(disk, log_directory, was_clean=was_clean)
+    partitions = {Path(partition.path).name: partition for partition in found}
+    if unknown := names - {"", *partitions}:
+        raise ToolError(f"{log_directory}/{min(unknown)} is not the folder of a partition")
+    for name, partition in partitions.items():
+        if names & {"", name}:
+            log = LogRepair(disk, partition.path, ends.get((partition.topic, partition.partition)))
+            yield partition, log, log.find_losses()
+
+
+def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
+    count = max(loss.end_offset - loss.first_offset, 0)
+    return {
+        "topic": partition.topic,
+        "partition": partition.partition,
+        "firstOffset": loss.first_offset if count else None,
+        "lastOffset": loss.end_offset - 1 if count else None,
+        "offsets": count,
+        "file": loss.segment.files.path(LOG_SUFFIX),
+        "position": loss.damage.position,
+        "size": loss.damage.size,
+        "reason": loss.damage.reason,
+        "openProducers": list(loss.open_producers),
+        "keptIn": None,
+    }
+
+
+def _lines(loss: dict[str, Any]) -> Iterator[str]:
+    lost = "offsets {firstOffset} to {lastOffset} are" if loss["offsets"] else "no offset is"
+    yield f"{{topic}}-{{partition}}: {lost} lost".format_map(loss)
+    yield "  {file}: {size} bytes from byte {position} on: {reason}".format_map(loss)
+    for producer in loss["openProducers"]:
+        yield f"  producer {producer} had a transaction open; if its commit was here, it may hang"
+
+
+def _is_wanted(options: Namespace) -> bool:
+    if options.yes or not is_somebody_there():
+        return True
+    return asyncio.run(is_agreed("Skip these offsets for good?"))

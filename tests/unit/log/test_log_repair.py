@@ -1,0 +1,165 @@
+"""Damage on disk: what recovery keeps of it, and how `minikafka storage repair` skips it."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
+
+from minikafka.cli.main import main
+from minikafka.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
+from minikafka.log.errors import CorruptLogError
+from minikafka.runtime.local_disk import LocalDisk
+
+SIZE = len(batch(3))
+FIRST, SECOND = f"{0:020d}.log", f"{12:020d}.log"
+
+Capture = pytest.CaptureFixture[str]
+
+
+def stopped_log(log_directory: Path, batches: list[memoryview], roll_after: int = -1) -> Path:
+    """The folder of partition t-0 after a clean stop."""
+    log = open_log(log_directory / "t-0", index_interval_bytes=1)
+    for number, made in enumerate(batches):
+        append(log, made)
+        if number == roll_after:
+            log.roll(NOW_MS)
+    log.close()
+    (log_directory / META_PROPERTIES).touch()
+    (log_directory / CLEAN_SHUTDOWN).touch()
+    (log_directory / RECOVERY_POINTS).write_text(f"0\n1\nt 0 {log.log_end_offset}\n")
+    return log_directory / "t-0"
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    """Offsets 0 to 23 in two segments of four batches."""
+    return stopped_log(tmp_path, [batch(3) for _ in range(8)], roll_after=3)
+
+
+def overwrite(path: Path, position: int, data: bytes) -> None:
+    with path.open("r+b") as file:
+        file.seek(position)
+        file.write(data)
+
+
+def repair(capfd: Capture, *words: object, status: int = 0) -> Any:
+    capfd.readouterr()
+    assert main(["storage", "repair", "--json", *map(str, words)]) == status
+    return json.loads(capfd.readouterr().out)
+
+
+def offsets_of(data: bytes) -> list[int]:
+    return [h.base_offset + n for h in headers(data) for n in range(h.record_count)]
+
+
+DAMAGE: dict[str, tuple[str, int, bytes, range]] = {
+    "a value": (FIRST, 2 * SIZE - 3, b"!", range(3, 6)),
+    "a length": (FIRST, SIZE + 8, b"\x7f", range(3, 6)),
+    "a base offset": (FIRST, SIZE + 7, b"\x04", range(3, 6)),
+    "a leader epoch": (FIRST, SIZE + 14, b"\x01", range(3, 6)),
+    "the first batch": (FIRST, 16, b"\x09", range(3)),
+    "zeros over two batches": (FIRST, SIZE + 30, bytes(SIZE), range(3, 9)),
+    "the end of a sealed segment": (FIRST, 3 * SIZE, bytes(SIZE), range(9, 12)),
+    "a whole segment": (FIRST, 0, b"\x02" * 4 * SIZE, range(12)),
+    "the end of the log": (SECOND, 4 * SIZE - 3, b"!", range(21, 24)),
+}
+
+
+@pytest.mark.parametrize("what", DAMAGE)
+def test_all_but_the_broken_offsets_is_read_again(folder: Path, capfd: Capture, what: str) -> None:
+    name, position, data, lost = DAMAGE[what]
+    overwrite(folder / name, position, data)
+    damaged = (folder / name).read_bytes()
+    assert not repair(capfd, folder, "--dry-run", status=1)["repaired"]
+    assert (folder / name).read_bytes() == damaged
+
+    (loss,) = repair(capfd, folder.parent)["losses"]
+    assert (loss["firstOffset"], loss["lastOffset"]) == (lost[0], lost[-1])
+    assert Path(loss["keptIn"]).read_bytes() == damaged[loss["position"] :][: loss["size"]]
+    assert repair(capfd, folder)["losses"] == []
+    for clean in (True, False):
+        log = open_log(folder, clean=clean)
+        served = stored(log)
+        assert offsets_of(served) == [offset for offset in range(24) if offset not in lost]
+        assert log.log_end_offset == 24
+        log.close()
+    follower = open_log(folder.parent / "follower")
+    assert follower.append_replicated(served, NOW_MS, may_have_gaps=False) == 24
+    follower.close()
+
+
+def test_a_broken_abort_marker_is_written_anew(tmp_path: Path, capfd: Capture) -> None:
+    first, second = (batch(3, producer=(7, 0, at), transactional=True) for at in (0, 3))
+    ends = marker(7, 0, committed=False), marker(7, 0, committed=True)
+    folder = stopped_log(tmp_path, [first, ends[0], second, ends[1]])
+    overwrite(folder / FIRST, SIZE, bytes(40))
+    assert repair(capfd, folder)["losses"][0]["openProducers"] == []
+    log = open_log(folder)
+    assert [entry[:3] for entry in log.reader.aborted_transactions(0, 8)] == [(7, 0, 3)]
+    log.close()
+
+
+def test_a_transaction_that_may_have_lost_its_commit_is_named(
+    tmp_path: Path, capfd: Capture
+) -> None:
+    records = batch(3, producer=(7, 0, 0), transactional=True)
+    folder = stopped_log(tmp_path, [records, marker(7, 0, committed=True), batch()])
+    overwrite(folder / FIRST, SIZE, bytes(40))
+    assert repair(capfd, folder)["losses"][0]["openProducers"] == [7]
+
+
+def test_the_directory_of_a_running_node_is_left_alone(folder: Path, capfd: Capture) -> None:
+    lock = LocalDisk().lock(f"{folder.parent}/.lock")
+    assert main(["storage", "repair", str(folder)]) == 1
+    lock.release()
+    assert "stop its node first" in capfd.readouterr().err
+
+
+def test_a_reader_that_is_stuck_makes_the_log_name_the_way(
+    folder: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
+    log = open_log(folder, clean=True)
+    stored(log, 0)
+    with pytest.raises(CorruptLogError):
+        read_repeatedly(lambda: log.read(3, SIZE, max_offset=24, min_one_batch=True))
+    log.close()
+    assert f"minikafka storage repair {folder}" in caplog.text
+
+
+def read_repeatedly(read: Callable[[], Any]) -> None:
+    for _ in range(2):
+        read().region.release()
+
+
+def test_recovery_keeps_what_it_cuts(
+    folder: Path, caplog: pytest.LogCaptureFixture, capfd: Capture
+) -> None:
+    overwrite(folder / FIRST, SIZE + 16, b"\x09")
+    whole = (folder / FIRST).read_bytes() + (folder / SECOND).read_bytes()
+    open_log(folder).close()
+    kept = sorted(folder.glob("*.cut"))
+    assert b"".join(path.read_bytes() for path in (folder / FIRST, *kept)) == whole
+    assert f"6 readable records of offsets 6 to 11, kept in {kept[0]}" in caplog.text
+    assert f"12 readable records of offsets 12 to 23, kept in {kept[1]}" in caplog.text
+    capfd.readouterr()
+    assert main(["dump-log", "--json", "--deep-iteration", *map(str, kept)]) == 1
+    lines = map(json.loads, capfd.readouterr().out.splitlines())
+    assert [line["offset"] for line in lines if line["kind"] == "record"] == list(range(6, 24))
+
+
+def test_only_the_last_cuts_are_kept(folder: Path) -> None:
+    for number in range(8):
+        overwrite(folder / SECOND, 4 * SIZE, b"torn")
+        open_log(folder, wall_ms=NOW_MS + number).close()
+    times = sorted(int(path.name.split(".")[1]) - NOW_MS for path in folder.glob("*.cut"))
+    assert times == [3, 4, 5, 6, 7]
+
+
+def test_the_zeros_of_preallocation_are_not_kept(folder: Path) -> None:
+    overwrite(folder / SECOND, 3 << 20, b"\0")
+    open_log(folder).close()
+    assert not list(folder.glob("*.cut"))
