@@ -22,11 +22,11 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.broker.dynamic_config import DynamicBrokerConfig
 from minikafka.broker.log_directories import LogDirectories
-from minikafka.broker.server import DRAIN_TIMEOUT_S, BrokerServer, StartError
+from minikafka.broker.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
 from minikafka.controller.controller import ClusterController
 from minikafka.controller_server.node_to_controller import NodeToControllerChannel
 from minikafka.controller_server.quorum_controller import ACTIVATE_TASK
-from minikafka.controller_server.server import ControllerServer
+from minikafka.controller_server.server import ControllerServer, wait_for_leader
 from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.metadata.image import MetadataImage
@@ -187,6 +187,8 @@ class Broker:
             )
             of_node = self._of_node(storage, quorum.image, controller=channel)
             await server.start(self.failed, **of_node)
+        else:
+            await unless_failed(self.failed, wait_for_leader(quorum))
         bound = [*self.addresses, *self.controller_addresses]
         logger.info(
             "node %d of cluster %s listens on %s",
@@ -356,8 +358,11 @@ class Broker:
             self._server.log_directory_failed()
 
     def _task_failed(self, name: str, error: BaseException) -> None:
-        logger.error("%s failed", name, exc_info=error)
-        if isinstance(error, OSError) or name.endswith((QUORUM_TASK, ACTIVATE_TASK)):
+        if not isinstance(error, StorageError):  # that one is a sentence, with which the node ends
+            logger.error("%s failed", name, exc_info=error)
+        if isinstance(error, (OSError, StorageError)) or name.endswith(
+            (QUORUM_TASK, ACTIVATE_TASK)
+        ):
             # A node without its metadata log could only ever answer NOT_CONTROLLER.
             self._fail(error)
 

@@ -131,6 +131,7 @@ class BrokerLifecycleManager:
             self._applied.clear()
 
     async def _until_registered(self) -> None:
+        reported = None
         while True:
             try:
                 await self._register()
@@ -138,7 +139,9 @@ class BrokerLifecycleManager:
             except KafkaError as error:
                 if error.code in _FATAL:
                     raise
-                logger.info("not registered yet: %s", error)
+                if error.code != reported:
+                    reported = error.code
+                    logger.info("not registered yet: %s", error)
             await asyncio.sleep(_REGISTER_RETRY_S)
 
     async def _register(self) -> None:

@@ -114,7 +114,7 @@ class BrokerServer:
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)
-        await _unless_failed(failed, lifecycle.register(self.listeners.advertised()))
+        await unless_failed(failed, lifecycle.register(self.listeners.advertised()))
         self._status.enter(Phase.RECOVERING)
         replicas = self._logs.load(quorum.image)
         quorum.on_publish(self._log_changes)
@@ -122,7 +122,7 @@ class BrokerServer:
         self._dynamic_config.follow(self._limit_connections)
         dynamic_listeners = DynamicListeners(self.listeners, lifecycle, self._scope)
         self._dynamic_config.follow(dynamic_listeners.reconfigure)
-        await _unless_failed(failed, dynamic_listeners.settled())
+        await unless_failed(failed, dynamic_listeners.settled())
         self._dynamic_config.follow(replicas.reconfigure)
         lifecycle.cordoned_directory_ids = self._logs.cordoned_directory_ids
         self._dynamic_config.follow(lambda settings: lifecycle.send_heartbeat_now())
@@ -153,7 +153,7 @@ class BrokerServer:
         )
         self._scope.spawn(assignments.run(), "assign replicas to directories")
         self._status.enter(Phase.UNFENCING)
-        await _unless_failed(failed, lifecycle.unfence())
+        await unless_failed(failed, lifecycle.unfence())
         for each in coordinators:
             each.start()
         if self._intercept is not None:
@@ -217,7 +217,7 @@ def _replica_started(coordinators: CoordinatorRuntime[Any], partition: Partition
     coordinators.replica_started(partition.topic, partition.index)
 
 
-async def _unless_failed(failed: asyncio.Future[None], work: Coroutine[Any, Any, None]) -> None:
+async def unless_failed(failed: asyncio.Future[None], work: Coroutine[Any, Any, None]) -> None:
     """Await a part of the start, which may never end if the node fails: then StartError."""
     scope = Scope("start", lambda name, error: None)  # whoever awaits it is told
     task = scope.spawn(work, "wait")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from minikafka.api.served_apis import SERVED_BY_CONTROLLER
@@ -10,6 +12,7 @@ from minikafka.controller_server.quorum_controller import QuorumController
 from minikafka.controller_server.registration import register_controller
 from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.network.listeners import Listeners
+from minikafka.quorum.waiting import ELECTION_S
 from minikafka.runtime.entropy import random_uuid
 
 if TYPE_CHECKING:
@@ -70,3 +73,17 @@ class ControllerServer:
             channel, self._settings.node_id, random_uuid(random), endpoints
         )
         self._scope.spawn(registration, "register this controller")
+
+
+async def wait_for_leader(quorum: RaftManager) -> None:
+    """Wait until this node is in its quorum, so that one which must leave it has never "started".
+
+    Without a majority a controller starts all the same, as in Kafka: whoever starts voters one
+    after another waits for each.
+    """
+    is_known = asyncio.Event()
+    quorum.on_leader_change(lambda leader_id, epoch: is_known.set() if leader_id >= 0 else None)
+    if quorum.leader_id < 0 and await quorum.may_have_majority():
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ELECTION_S):
+                await is_known.wait()

@@ -46,9 +46,12 @@ class MetadataBatch(NamedTuple):
 
 
 def open_metadata_log(
-    settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int
+    settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
 ) -> PartitionLog:
-    """The log of the metadata topic, made if it is not there; always checked from its start."""
+    """The log of the metadata topic, made if it is not there; always checked from its start.
+
+    CorruptLogError for damage before the offset `keep_below`.
+    """
     disk.mkdir(directory, parents=True)
     identity = f"{directory}/{PARTITION_METADATA}"
     # Not read here, but Apache Kafka does not start without it.
@@ -62,6 +65,7 @@ def open_metadata_log(
         settings=TopicSettings.for_metadata_log(settings),
         wall_ms=wall_ms,
         clean=False,
+        keep_below=keep_below,
         producer_expiration_ms=settings.producer_id_expiration_ms,
     )
 

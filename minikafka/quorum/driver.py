@@ -18,12 +18,20 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.quorum.history_check import (
+    HistoryCheck,
+    HistoryConflictError,
+    explain_conflict,
+    require_successor,
+)
 from minikafka.quorum.peers import QuorumPeers
+from minikafka.quorum.replay import image_of_snapshot
 from minikafka.quorum.request_handler import RaftRequestHandler
 from minikafka.quorum.storage import StorageError
 from minikafka.raft.effects import Request, SendApiVersions
 from minikafka.raft.events import (
     Flushed,
+    RequestFailed,
     ResponseReceived,
     SnapshotInstalled,
     SnapshotRejected,
@@ -36,12 +44,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterator
 
     from minikafka.metadata.delta import MetadataDelta
+    from minikafka.metadata.image import MetadataImage
     from minikafka.quorum.log import RaftLog
     from minikafka.quorum.replay import MetadataReplay
     from minikafka.quorum.traffic import QuorumTraffic
     from minikafka.raft.effects import Apply, Effects, Persist, SnapshotChunk
     from minikafka.raft.events import Event
     from minikafka.raft.node import RaftNode
+    from minikafka.raft.snapshots import Snapshot
     from minikafka.runtime.tasks import Scope
     from minikafka.security.channel_builder import ChannelBuilder
 
@@ -56,7 +66,8 @@ class RaftDriver:
     with what has changed when a snapshot has replaced the log, `on_step` after each step, `on_end`
     once.
 
-    Tasks that fail (an OSError of the log, a leader's log that this version cannot read) end it.
+    Tasks that fail (an OSError of the log, a leader's log that this version cannot read, a
+    quorum with another history) end it.
     """
 
     def __init__(
@@ -101,6 +112,7 @@ class RaftDriver:
         self._request_timeout_s = request_timeout_s
         self._connected_peers: QuorumPeers | None = None
         self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
+        self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
 
     # -- life -------------------------------------------------------------------------------------
 
@@ -138,6 +150,29 @@ class RaftDriver:
             self._spawn(fail_with(error), "append")
             raise
 
+    @contextmanager
+    def _failing_on_conflict(self) -> Iterator[None]:
+        """The node ends with a StorageError that says what to do, rather than give up metadata."""
+        try:
+            yield
+        except HistoryConflictError as conflict:
+            self.end()
+            text = explain_conflict(str(conflict), self._committed_image())
+            self._log.committed.note_conflict(text)
+            raise StorageError(f"{self._log.directory}: {text}") from None
+
+    def _committed_image(self) -> MetadataImage:
+        return self._replay.image_at(self._history.committed.end_offset)
+
+    def describe_peer(self, node_id: int) -> str:
+        """Where another node is, and what became of the last request to it."""
+        name = f"node {node_id}" if node_id >= 0 else "the controller"
+        address = self._address_of(node_id)
+        if address is None:
+            return f"{name} has no known address"
+        failure = self._peers.failures.get(node_id, "has not answered") or "answers"
+        return f"{name} at {address[0]}:{address[1]} ({failure})"
+
     # -- events -----------------------------------------------------------------------------------
 
     def enqueue(self, event: Event) -> None:
@@ -150,21 +185,31 @@ class RaftDriver:
             while True:
                 self._has_events.clear()
                 while self._events and self.is_open:
-                    event = self._events.popleft()
-                    if isinstance(event, ResponseReceived):
-                        self._require_same_cluster(event)
-                        self._require_cluster_action(event)
-                    self.step(event)
+                    if (event := self._checked(self._events.popleft())) is not None:
+                        self.step(event)
                 await self._has_events.wait()
         finally:
             self.end()
 
+    def _checked(self, event: Event) -> Event | None:
+        """What the machine gets of an event; raises what this node cannot go on with."""
+        if not isinstance(event, (ResponseReceived, RequestFailed)):
+            return event
+        with self._failing_on_conflict():
+            if isinstance(event, ResponseReceived):
+                self._require_same_cluster(event)
+                self._require_cluster_action(event)
+            return self._history.receive(event)
+
     def _require_same_cluster(self, event: ResponseReceived) -> None:
         if getattr(event.response, "error_code", 0) == ErrorCode.INCONSISTENT_CLUSTER_ID:
-            raise StorageError(
-                f"{self._log.directory}: this node belongs to cluster {self._cluster_id}, but node "
-                f"{event.node_id} of its quorum does not."
+            evidence = (
+                f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
+                "quorum does not"
             )
+            if self._history.committed.end_offset:
+                raise HistoryConflictError(f"{evidence} (give empty nodes that id: --cluster-id)")
+            raise StorageError(f"{self._log.directory}: {evidence}.")
 
     def _require_cluster_action(self, event: ResponseReceived) -> None:
         """A node that is refused does not start; one that runs waits for its right to return."""
@@ -210,7 +255,7 @@ class RaftDriver:
             self._spawn(self._flush(), "flush")
         for send in effects.send:
             if isinstance(send, Request):
-                self._peers.send(send.node_id, send.message)
+                self._history.send(send.node_id, send.message)
             elif isinstance(send, SendApiVersions):
                 self._peers.send_api_versions(send)
             else:
@@ -274,8 +319,17 @@ class RaftDriver:
 
     async def _install(self, chunk: SnapshotChunk) -> None:
         end_offset, epoch = chunk.end_offset, chunk.epoch
+
+        def check(fetched: Snapshot) -> None:
+            if self._history.committed.end_offset:
+                image = image_of_snapshot(end_offset, epoch, fetched)
+                node = self._node
+                others = {voter.directory_id for voter in node.voters} - {node.directory_id}
+                require_successor(self._committed_image(), image, others)
+
         try:
-            snapshot = await self._log.install_snapshot(end_offset, epoch)
+            with self._failing_on_conflict():
+                snapshot = await self._log.install_snapshot(end_offset, epoch, check)
         except ValueError as error:
             _LOG.error("the leader's snapshot up to offset %d is damaged: %s", end_offset, error)
             self.step(SnapshotRejected())

@@ -43,7 +43,7 @@ def load_node(
         random=random.random,
         own_endpoints=endpoints,
         listener_name=next(iter(settings.controller_listener_names), ""),
-        bootstrap_ids=[-2 - index for index in range(len(bootstrap_addresses(settings)))],
+        bootstrap_ids=bootstrap_ids(settings),
     )
 
 
@@ -63,6 +63,7 @@ def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) 
     for batch in log.batches():
         if batch.kraft_version is not None or batch.voters is not None:
             history.add(batch.last_offset, batch.voters, batch.kraft_version)
+        log.committed.infer_from(batch)
         replay.append(batch)
     return history
 
@@ -74,6 +75,11 @@ def configured_voters(settings: BrokerSettings) -> VoterSet:
         Voter(voter.id, endpoints=[(name, voter.host, voter.port)] if voter.port else ())
         for voter in settings.controller_quorum_voters
     )
+
+
+def bootstrap_ids(settings: BrokerSettings) -> list[int]:
+    """The node ids that stand for `bootstrap_addresses`: -2, -3, …"""
+    return [-2 - index for index in range(len(settings.controller_quorum_bootstrap_servers))]
 
 
 def bootstrap_addresses(settings: BrokerSettings) -> list[tuple[str, int]]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.log.errors import CorruptLogError
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.quorum.batches import (
     MetadataBatch,
@@ -18,7 +19,8 @@ from minikafka.quorum.batches import (
     open_metadata_log,
     read_batches,
 )
-from minikafka.quorum.storage import StorageError
+from minikafka.quorum.committed import COMMITTED_FILE, CommittedOffset, read_committed
+from minikafka.quorum.storage import StorageError, is_sole_voter
 from minikafka.raft.effects import ControlBatch, DataBatch
 from minikafka.raft.election_state import FILE_NAME, ElectionState
 from minikafka.raft.snapshots import (
@@ -28,15 +30,16 @@ from minikafka.raft.snapshots import (
     parse_snapshot_name,
     snapshot_name,
 )
-from minikafka.records.batch import read_header, walk
+from minikafka.records.batch import HEADER_BYTES, read_header, walk
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from minikafka.log.partition_log import PartitionLog
     from minikafka.protocol.types import Buffer
     from minikafka.raft.effects import Batch, SnapshotChunk
     from minikafka.raft.voters import VoterSet
+    from minikafka.records.batch import BatchHeader
     from minikafka.runtime.clock import WallClock
     from minikafka.runtime.disk import DataFile, Disk
     from minikafka.settings.broker import BrokerSettings
@@ -49,7 +52,9 @@ MIN_FREE_BYTES = 64 << 10
 
 
 class RaftLog:
-    """A `ReplicatedLog` on a disk. `initial_snapshot` is the newest when it was opened."""
+    """A `ReplicatedLog` on a disk. `initial_snapshot` is the newest when it was opened,
+    `committed` how much of it must never be given up.
+    """
 
     def __init__(
         self, settings: BrokerSettings, disk: Disk, directory: str, wall_clock: WallClock
@@ -58,18 +63,42 @@ class RaftLog:
         self.directory = directory
         self._disk = disk
         self._wall_clock = wall_clock
-        self.log: PartitionLog = open_metadata_log(settings, disk, directory, wall_clock.now_ms())
+        disk.mkdir(directory, parents=True)
         self._partial_snapshot: DataFile | None = None
         for name in disk.listdir(directory):
             if name.endswith(SUFFIX + PART_SUFFIX):
                 disk.unlink(f"{directory}/{name}")
         self.initial_snapshot = newest_snapshot(disk, directory)
+        self.log = self._open(settings)
         self.latest_snapshot: tuple[int, int] | None = None
         # (end offset, epoch) of the snapshot that ends where the log begins: it tells the epoch
         # before the first batch.
         self._base_snapshot: tuple[int, int] | None = None
         if self.initial_snapshot is not None:
             self._continue_from_snapshot(*self.initial_snapshot[:2])
+        self.committed = CommittedOffset(disk, directory, self.log)
+
+    def _open(self, settings: BrokerSettings) -> PartitionLog:
+        """Recovery cuts a damaged log, and the leader sends the rest again. A sole voter has nobody
+        to get it from: it does not start rather than lose what was committed.
+        """
+        disk, directory = self._disk, self.directory
+        committed = read_committed(disk, directory).end_offset
+        in_snapshot = 0 if self.initial_snapshot is None else self.initial_snapshot[0]
+        keep_below = committed if committed > in_snapshot and is_sole_voter(settings) else 0
+        try:
+            return open_metadata_log(
+                settings, disk, directory, self._wall_clock.now_ms(), keep_below
+            )
+        except CorruptLogError as error:
+            if not keep_below:
+                raise
+            raise StorageError(
+                f"{error.path}: corrupt at byte {error.offset}: {error.reason}. The metadata is "
+                f"committed up to offset {committed - 1}, and no other voter has it. Put a backup "
+                f"of {directory} in its place; or remove {COMMITTED_FILE} there to give up all "
+                "changes from the damage on, and the topics made by them."
+            ) from error
 
     def require_snapshot_before_start(self) -> None:
         """StorageError when no snapshot has what came before the start of the log."""
@@ -190,6 +219,13 @@ class RaftLog:
             end = position + header.size_bytes
         return data[:end]
 
+    def header_before(self, end_offset: int) -> BatchHeader | None:
+        """Of the batch that holds the offset before `end_offset`; None if the log lacks it."""
+        if not self.log_start_offset < end_offset <= self.log_end_offset:
+            return None
+        segment = self.log.segments.at(end_offset - 1)
+        return read_header(segment.file.pread(HEADER_BYTES, segment.find(end_offset - 1)[0]))
+
     def truncate(self, end_offset: int) -> None:
         """Drop what the leader does not have."""
         _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
@@ -204,7 +240,7 @@ class RaftLog:
         """Leave the files; the paths to be made durable."""
         if self._partial_snapshot is not None:
             self._partial_snapshot.close()
-        return self.log.close(clean)
+        return [*self.log.close(clean), f"{self.directory}/{COMMITTED_FILE}"]
 
     # -- snapshots --------------------------------------------------------------------------------
 
@@ -236,10 +272,12 @@ class RaftLog:
         if chunk.data:
             self._partial_snapshot.append([chunk.data])
 
-    async def install_snapshot(self, end_offset: int, epoch: int) -> Snapshot:
+    async def install_snapshot(
+        self, end_offset: int, epoch: int, check: Callable[[Snapshot], None]
+    ) -> Snapshot:
         """Install the fetched snapshot and begin the log after it.
 
-        ValueError when it is damaged: nothing has changed then.
+        ValueError when it is damaged, and whatever `check` raises: nothing has changed then.
         """
         part, self._partial_snapshot = self._partial_snapshot, None
         assert part is not None, "its chunks were written"
@@ -248,6 +286,7 @@ class RaftLog:
         finally:
             part.close()
         snapshot = Snapshot.decode(self._disk.read_bytes(part.path))
+        check(snapshot)
         self._disk.rename(part.path, self.snapshot_path(end_offset, epoch))
         await self._disk.fsync_dir(self.directory)
         self.log.truncate_fully_and_start_at(end_offset)

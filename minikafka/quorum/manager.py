@@ -21,13 +21,14 @@ from minikafka.protocol.metadata_records import encode_record
 from minikafka.quorum.batches import MetadataBatch
 from minikafka.quorum.description import describe_quorum
 from minikafka.quorum.driver import RaftDriver
-from minikafka.quorum.loading import bootstrap_addresses, load_node
+from minikafka.quorum.loading import bootstrap_addresses, bootstrap_ids, load_node
 from minikafka.quorum.log import RaftLog
 from minikafka.quorum.majority_check import majority_may_be_up
 from minikafka.quorum.replay import MetadataReplay
 from minikafka.quorum.snapshots import MetadataSnapshots
 from minikafka.quorum.storage import StorageError
 from minikafka.quorum.traffic import QuorumTraffic
+from minikafka.quorum.waiting import LeaderWait
 from minikafka.raft.effects import Committed, Deposed, Elected
 from minikafka.raft.events import AppendRequested, KRaftVersionUpgradeRequested, ResignRequested
 from minikafka.raft.node import RaftNode
@@ -108,6 +109,7 @@ class RaftManager:
         self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
         self.traffic = QuorumTraffic()
         self._leader = (-1, -1)
+        self._has_seen_commit = False
         self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
         self._driver: RaftDriver | None = None
         self._snapshots: MetadataSnapshots | None = None
@@ -130,8 +132,15 @@ class RaftManager:
 
     @property
     def leader_id(self) -> int:
-        """Who leads the quorum as far as this node knows; -1 if nobody is known to."""
-        return self._node.leader_id if self._is_open else -1
+        """Who leads the quorum as far as this node knows; -1 if nobody is known to.
+
+        A node with metadata of its own names no other before it has fetched from one: it must not
+        register in a quorum that has another history.
+        """
+        if not self._is_open:
+            return -1
+        is_joined = self._has_seen_commit or self._node.is_leader or not self._has_own_metadata
+        return self._node.leader_id if is_joined else -1
 
     @property
     def leader_epoch(self) -> int:
@@ -183,6 +192,7 @@ class RaftManager:
         except BaseException:
             self._log.close(clean=False)
             raise
+        self._has_own_metadata = self._log.log_end_offset > 0
         driver = self._driver = RaftDriver(
             node=self._node,
             log=self._log,
@@ -195,9 +205,10 @@ class RaftManager:
             traffic=self.traffic,
             apply=self._apply,
             on_load=self._publish,
-            on_step=self._notify_leader_change,
-            on_end=self._fail_waiting,
+            on_step=self._stepped,
+            on_end=self._ended,
         )
+        self._wait = LeaderWait(self._node, bootstrap_ids(self._settings), driver.describe_peer)
         driver.start()
         snapshots = self._snapshots = MetadataSnapshots(
             settings=self._settings,
@@ -307,7 +318,12 @@ class RaftManager:
 
     def _apply(self, item: Apply) -> None:
         if isinstance(item, Committed):
-            self._publish(self._replay.commit(item.high_watermark))
+            delta = self._replay.commit(item.high_watermark)
+            self._log.committed.advance(self._replay.last_change)
+            if not self._has_seen_commit:
+                self._has_seen_commit = True
+                self._log.committed.forget_conflict()
+            self._publish(delta)
         elif isinstance(item, Elected):
             _LOG.info("leading the quorum in epoch %d", item.epoch)
             self._replay.elected()
@@ -333,7 +349,13 @@ class RaftManager:
             if not waiter.done():
                 waiter.set_result(None)
 
-    def _notify_leader_change(self) -> None:
+    def _ended(self) -> None:
+        self._wait.close()
+        self._fail_waiting()
+
+    def _stepped(self) -> None:
+        if self._is_open:
+            self._wait.update()
         leader = self.leader_id, self.leader_epoch
         if leader != self._leader:
             self._leader = leader

@@ -37,7 +37,8 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 class QuorumPeers:
     """Sends requests to nodes by id. `address_of` tells where a node listens, None if unknown;
-    `on_outcome` is called with the event that ends each request.
+    `on_outcome` is called with the event that ends each request. `failures` says by node why the
+    last request got no response, None if it got one.
     """
 
     def __init__(
@@ -60,6 +61,7 @@ class QuorumPeers:
         self._traffic = traffic
         self._peers: dict[int, _Peer] = {}
         self._is_closed = False
+        self.failures: dict[int, str | None] = {}
 
     def send(self, node_id: int, message: Message) -> None:
         """Send a request; its outcome comes later."""
@@ -112,6 +114,7 @@ class QuorumPeers:
                 host, port, client_id=self._client_id, timeout_s=self._timeout_s
             )
         except ConnectFailed as error:
+            self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
             waiting, peer.waiting = peer.waiting, []
             for message in waiting:
                 self._report(RequestFailed(peer.node_id, message, refused=error.refused))
@@ -141,6 +144,7 @@ class QuorumPeers:
         read = decoder(response_class(message.api_key), version)
 
         def deliver(frame: Buffer | None, position: int, failure: ChannelError | None) -> None:
+            self.failures[peer.node_id] = str(failure) if frame is None else None
             if frame is None:
                 self._report(RequestFailed(peer.node_id, message))
             else:

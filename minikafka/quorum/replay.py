@@ -18,7 +18,9 @@ from minikafka.metadata.difference import difference
 from minikafka.metadata.features import KRAFT_VERSION
 from minikafka.metadata.image import MetadataImage
 from minikafka.metadata.loader import MetadataLoader
+from minikafka.metadata.record_types import NO_OP
 from minikafka.protocol.metadata_records import decode_record
+from minikafka.quorum.committed import LogPosition
 from minikafka.replicated.commit_queue import CommitQueue
 
 if TYPE_CHECKING:
@@ -30,7 +32,10 @@ if TYPE_CHECKING:
 
 
 class MetadataReplay:
-    """Feeds the image of this node, and its controller unless that is None (a broker only)."""
+    """Feeds the image of this node, and its controller unless that is None (a broker only).
+
+    `last_change` is the end of the last committed batch that had more than no-op records.
+    """
 
     def __init__(self, controller: ClusterController | None) -> None:
         self.image = MetadataImage()
@@ -38,6 +43,7 @@ class MetadataReplay:
         self._controller = controller
         self._pending: CommitQueue[MetadataBatch] = CommitQueue()
         self._is_leading = False
+        self.last_change = LogPosition()
 
     @property
     def in_transaction(self) -> bool:
@@ -78,24 +84,25 @@ class MetadataReplay:
         for batch in self._pending.take_committed(high_watermark):
             _replay(batch, partial(loader.replay_batch, delta=delta), loader.skip_control_batch)
             delta.features_changed |= batch.kraft_version is not None
+            if batch.records is None or any(record.api_key != NO_OP for record in batch.records):
+                self.last_change = LogPosition(batch.last_offset + 1, batch.epoch)
             if not self._is_leading:
                 self._replay_into_controller(batch)
         return delta
 
+    def image_at(self, end_offset: int) -> MetadataImage:
+        """A copy of the image, with the pending batches below `end_offset` in it."""
+        loader = self._loader.copy()
+        for batch in self._pending:
+            if batch.last_offset < end_offset:
+                _replay(batch, loader.replay_batch, loader.skip_control_batch)
+        return loader.image
+
     def load(self, end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataDelta:
         """Replace everything below `end_offset` by a snapshot; what that has changed."""
-        loader = MetadataLoader(MetadataImage())
-        if end_offset > 0:
-            loader.replay_batch(
-                [decode_record(value)[0] for value in snapshot.values],
-                last_offset=end_offset - 1,
-                epoch=epoch,
-                wall_ms=snapshot.last_contained_ms,
-            )
-        if snapshot.kraft_version:
-            loader.image.features[KRAFT_VERSION] = snapshot.kraft_version
-        delta = difference(self.image, loader.image)
-        self.image.replace_with(loader.image)
+        image = image_of_snapshot(end_offset, epoch, snapshot)
+        delta = difference(self.image, image)
+        self.image.replace_with(image)
         self._loader = MetadataLoader(self.image)
         self._pending.take_all()
         if self._controller is not None:
@@ -106,6 +113,21 @@ class MetadataReplay:
         controller = self._controller
         if controller is not None:
             _replay(batch, controller.replay, controller.skip_control_batch)
+
+
+def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataImage:
+    """The state that the snapshot with this id has."""
+    loader = MetadataLoader(MetadataImage())
+    if end_offset > 0:
+        loader.replay_batch(
+            [decode_record(value)[0] for value in snapshot.values],
+            last_offset=end_offset - 1,
+            epoch=epoch,
+            wall_ms=snapshot.last_contained_ms,
+        )
+    if snapshot.kraft_version:
+        loader.image.features[KRAFT_VERSION] = snapshot.kraft_version
+    return loader.image
 
 
 def _replay(

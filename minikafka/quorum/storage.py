@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.controller.activation import bootstrap_feature_records
 from minikafka.log.checkpoints import MetaProperties, uuid_text
-from minikafka.log.directory import LogDirectory
+from minikafka.log.directory import LOCK_FILE, LogDirectory
 from minikafka.log.errors import LogDirectoryError
 from minikafka.metadata.topic_names import METADATA_TOPIC
 from minikafka.network.listeners import reachable_host
@@ -45,7 +45,6 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.storage")
 
 METADATA_LOG = f"{METADATA_TOPIC}-0"
-_LOCK = ".lock"
 DYNAMIC_KRAFT_VERSION = 1
 
 
@@ -255,7 +254,7 @@ def format_directory(
     """
     disk.mkdir(path, parents=True)
     try:
-        lock = disk.lock(f"{path}/{_LOCK}")
+        lock = disk.lock(f"{path}/{LOCK_FILE}")
     except BlockingIOError:
         raise StorageError(f"{path}: another process is using this directory.") from None
     try:

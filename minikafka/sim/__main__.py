@@ -11,6 +11,8 @@ python -m minikafka.sim --workload transactions --nodes any --seeds 1000
                                               transactions and KIP-848 groups
 python -m minikafka.sim --workload rights --nodes any --seeds 1000
                                               an authorizer, and ACLs that change
+python -m minikafka.sim --workload disks --nodes any --seeds 1000
+                                              voters that lose their disks, empty ones added
 python -m minikafka.sim --seed 7 --trace --log-level INFO
 """
 
@@ -23,6 +25,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from minikafka.sim.cluster import lost_disks
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.findings import BRANCHES
 from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
@@ -36,8 +39,14 @@ from minikafka.sim.transactions import parameters as transactions
 from minikafka.sim.transactions.scenario import run_transactions
 
 ONE_NODE = "1"
-RECORDS, TRANSACTIONS, RIGHTS = "records", "transactions", "rights"
-_BRANCHES = {RECORDS: BRANCHES, TRANSACTIONS: transactions.BRANCHES, RIGHTS: rights.BRANCHES}
+RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
+_BRANCHES = {
+    RECORDS: BRANCHES,
+    TRANSACTIONS: transactions.BRANCHES,
+    RIGHTS: rights.BRANCHES,
+    DISKS: lost_disks.BRANCHES,
+}
+_FAULTS = {TRANSACTIONS: transactions.FAULTS, DISKS: lost_disks.MISHAPS}
 
 
 def main() -> int:
@@ -78,7 +87,6 @@ def main() -> int:
 
 def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
     """One seed."""
-    is_transactional = options.workload == TRANSACTIONS
     if options.nodes == ONE_NODE and options.workload == RECORDS:
         faults = _fault_names(options.faults, FAULTS, STORAGE_FAULTS)
         return run_seed(
@@ -92,14 +100,13 @@ def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
         RECORDS: partial(run_cluster, light=options.light),
         TRANSACTIONS: run_transactions,
         RIGHTS: rights.run_rights,
+        DISKS: lost_disks.run_lost_disks,
     }
     return workloads[options.workload](
         seed,
         topology=None if options.nodes == "any" else options.nodes,
         order=options.order,
-        faults=_fault_names(
-            options.faults, transactions.FAULTS if is_transactional else CLUSTER_FAULTS
-        ),
+        faults=_fault_names(options.faults, _FAULTS.get(options.workload, CLUSTER_FAULTS)),
         keep=None if options.keep is None else [int(n) for n in options.keep.split(",") if n],
         with_trace=options.trace,
     )
@@ -139,9 +146,10 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--workload",
-        choices=(RECORDS, TRANSACTIONS, RIGHTS),
+        choices=(RECORDS, TRANSACTIONS, RIGHTS, DISKS),
         default=RECORDS,
-        help="the SDK's clients (records), transactions and KIP-848 groups, or changing ACLs",
+        help="the SDK's clients (records), transactions and KIP-848 groups, changing ACLs, "
+        "or voters that lose their disks",
     )
     parser.add_argument("--durability", choices=("page-cache", "fsync"), default="page-cache")
     parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
@@ -150,7 +158,7 @@ def _options() -> argparse.Namespace:
         help=f"comma-separated, some of: {', '.join(FAULTS)}; only if they are named: "
         f"{', '.join(STORAGE_FAULTS)}; in clusters: "
         f"{', '.join(CLUSTER_FAULTS)}; with transactions: {', '.join(transactions.FAULTS)}; "
-        "or none",
+        f"with disks: {', '.join(lost_disks.MISHAPS)}; or none",
     )
     parser.add_argument("--keep", help="the numbers of the faults of a cluster that shall strike")
     parser.add_argument(

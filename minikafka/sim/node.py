@@ -61,10 +61,14 @@ class BrokerNode:
             mount.mkdir(path)
         mount.fsync_dir_now("/")
         listeners = f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}"
-        self._settings = BrokerSettings.parse(
-            {"listeners": listeners, "log.dirs": LOG_DIR, **settings}
-        )
+        self._properties = {"listeners": listeners, "log.dirs": LOG_DIR}
+        self.configure(settings)
         self.down.set()
+
+    def configure(self, settings: dict[str, str]) -> None:
+        """Change these settings for the next start."""
+        self._properties |= settings
+        self._settings = BrokerSettings.parse(self._properties)
 
     @property
     def address(self) -> str:
@@ -142,6 +146,31 @@ class BrokerNode:
         self.broker = None
         self.is_serving = False
         self.down.set()
+
+    # -- backups and new disks --------------------------------------------------------------------
+
+    def copy_files(self, directory: str = LOG_DIR) -> dict[str, bytes]:
+        """The content of all files below `directory` by path, as a backup has them."""
+        mount = self.disk.mount()
+        files: dict[str, bytes] = {}
+        for status in mount.scan(directory):
+            path = f"{directory}/{status.name}"
+            files |= (
+                self.copy_files(path) if status.is_directory else {path: mount.read_bytes(path)}
+            )
+        return files
+
+    def replace_files(self, files: dict[str, bytes]) -> None:
+        """Let the log directory of a node that is down hold these files alone, durably."""
+        mount = self.disk.mount()
+        for path in self.copy_files():
+            mount.unlink(path)
+        for name in mount.listdir(LOG_DIR):
+            mount.rmdir(f"{LOG_DIR}/{name}")
+        for path, data in files.items():
+            mount.mkdir(path.rpartition("/")[0], parents=True)
+            mount.replace_atomically_now(path, data)
+        mount.fsync_dir_now(LOG_DIR)
 
     # -- what is on the platter -------------------------------------------------------------------
 

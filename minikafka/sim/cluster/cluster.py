@@ -52,10 +52,17 @@ class ClusterOutcome(NamedTuple):
 
 
 class SimCluster:
-    """The nodes of one seed. `branches` are the situations that `findings` may count."""
+    """The nodes of one seed. `branches` are the situations that `findings` may count. Unless it
+    `is_watched`, the checkers of metadata and partitions are told nothing.
+    """
 
     def __init__(
-        self, loop: SimLoop, parameters: ClusterParameters, branches: Sequence[str] = BRANCHES
+        self,
+        loop: SimLoop,
+        parameters: ClusterParameters,
+        branches: Sequence[str] = BRANCHES,
+        *,
+        is_watched: bool = True,
     ) -> None:
         self.loop = loop
         self.parameters = parameters
@@ -83,7 +90,8 @@ class SimCluster:
         self.bootstrap = ",".join(
             node.address for plan, node in zip(plans, made, strict=True) if plan.is_broker
         )
-        loop.watch = Watcher(self.nodes, self.metadata, self.partitions, self.findings)
+        if is_watched:
+            loop.watch = Watcher(self.nodes, self.metadata, self.partitions, self.findings)
         for number, (node_id, node) in enumerate(self.nodes.items()):
             self._configure_machine(node_id, node, parameters.rates[number % len(parameters.rates)])
         self.fault_injector = FaultInjector(

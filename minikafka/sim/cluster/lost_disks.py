@@ -1,0 +1,248 @@
+"""The workload `disks`: voters lose their disks, or empty ones are added to a static quorum.
+
+A cluster makes topics and stops. Then some voters are emptied, or get an old copy of their
+directory. If they are a majority they start alone and make a history of their own, with epochs and
+offsets below, equal to or above the old ones. The other checkers presume a single history, so this
+workload has its own: no node gives up a topic, somebody stops and says why, the way that it names
+works, and nobody stops if a majority has kept its disks.
+"""
+
+import asyncio
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.quorum.committed import COMMITTED_FILE, CONFLICT_FILE
+from minikafka.runtime.entropy import random_uuid
+from minikafka.sim.cluster import findings
+from minikafka.sim.cluster.clients import API_TIMEOUT_MS
+from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.metadata_checker import DIRECTORY
+from minikafka.sim.cluster.parameters import ClusterParameters, Random
+from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES
+from minikafka.sim.cluster.watcher import quorum_of
+from minikafka.sim.loop import simulation
+from minikafka.sim.node import LOG_DIR
+from minikafka.sim.scheduler import Order
+from minikafka_client import Admin, NewTopic
+
+GROWN, REPLACED = "empty voters added", "a majority of disks replaced"
+ONE_REPLACED, ONE_STALE = "one disk replaced", "an old copy put back"
+MISHAPS: Final = (GROWN, REPLACED, ONE_REPLACED, ONE_STALE)
+_EVIDENCE: Final = {
+    "another batch at a committed offset": "without the batch",
+    "a majority in a past epoch": "a majority follows",
+    "a snapshot of another history": "snapshot",
+}
+BRANCHES: Final = (*MISHAPS, *_EVIDENCE)
+KEPT: Final = "committed metadata is never given up"
+_SHAPES: Final = ("3", "3", "3+3", "1+3", "5")
+_MEETING_S: Final = 6.0
+_SHORT_LOG: Final = {
+    "metadata.log.max.record.bytes.between.snapshots": "300",
+    "metadata.max.retention.bytes": "1",
+}
+
+
+class LostDisksScenario:
+    """One mishap, which strikes the nodes in `_victims`."""
+
+    def __init__(self, cluster: SimCluster, mishap: str, random: Random) -> None:
+        self._cluster, self._nodes, self._findings = cluster, cluster.nodes, cluster.findings
+        self._mishap = mishap
+        self._random = random
+        self._new_ids = cluster.loop.stream("new disks")
+        self._plans = {plan.node_id: plan for plan in TOPOLOGIES[cluster.parameters.topology]}
+        self._voters = [node_id for node_id, plan in self._plans.items() if plan.is_controller]
+        self._majority = len(self._voters) // 2 + 1
+        first = {GROWN: 1, REPLACED: len(self._voters) - self._majority}.get(mishap, -1)
+        self._victims = self._voters[first:]
+        self._survivors = [node_id for node_id in self._nodes if node_id not in self._victims]
+        self._formatted = {node_id: self._nodes[node_id].copy_files() for node_id in self._victims}
+        self._topics: set[str] = set()
+
+    async def run(self) -> None:
+        self._findings.reach(self._mishap)
+        founders = self._survivors if self._mishap == GROWN else list(self._nodes)
+        self._configure_voters([voter for voter in self._voters if voter in founders])
+        await self._start(founders)
+        stale = self._nodes[self._victims[0]].copy_files()
+        self._topics = await self._make_history(founders, "old")
+        await self._until_known(founders)
+        if self._mishap in (ONE_REPLACED, ONE_STALE):
+            await self._stop(self._victims)
+            self._replace_disks()
+            if self._mishap == ONE_STALE:
+                self._nodes[self._victims[0]].replace_files(stale)
+            await self._start(self._victims)
+        else:
+            await self._meet_another_history()
+            await self._take_the_way_out()
+        await self._until_known(self._nodes)
+
+    # -- the mishap -------------------------------------------------------------------------------
+
+    async def _meet_another_history(self) -> None:
+        keeps_observers = self._mishap == REPLACED and self._random() < 0.5
+        await self._stop(self._voters if keeps_observers else self._nodes)
+        for node in (self._nodes[node_id] for node_id in self._survivors):
+            if node.down.is_set() and self._random() < 0.3:  # as Apache Kafka leaves a directory
+                files = node.copy_files()
+                files.pop(f"{DIRECTORY}/{COMMITTED_FILE}", None)
+                node.replace_files(files)
+        folders = {node_id: self._partitions(node_id) for node_id in self._survivors}
+        self._configure_voters(self._voters)
+        self._replace_disks()
+        await self._start(self._victims)
+        await self._make_history(self._victims, "new")
+        for _ in range(2):
+            self._start_soon(self._survivors)
+            await asyncio.sleep(_MEETING_S)
+            for node_id in self._survivors:
+                known, kept = self._known_topics(node_id), self._partitions(node_id)
+                sentence = f"node {node_id} serves {known} and has the folders {kept}"
+                is_loyal = known in (None, self._topics) and kept == folders[node_id]
+                self._findings.require(is_loyal, KEPT, sentence)
+            self._require_conflict()
+            await self._stop(self._survivors)
+
+    def _require_conflict(self) -> None:
+        """The old nodes stop; or one of them is elected, and the new ones do."""
+        stopped = {
+            node_id: str(node.failure)
+            for node_id, node in self._nodes.items()
+            if "Stop all nodes" in str(node.failure)
+            and node.disk.mount().exists(f"{DIRECTORY}/{CONFLICT_FILE}")
+        }
+        is_told = any(stopped.keys() >= set(side) for side in (self._survivors, self._victims))
+        self._findings.require(is_told, KEPT, f"only {sorted(stopped)} have stopped and said why")
+        for node_id, text in stopped.items():
+            self._nodes[node_id].refusals.clear()
+            for branch, words in _EVIDENCE.items():
+                if words in text:
+                    self._findings.reach(branch)
+
+    async def _take_the_way_out(self) -> None:
+        """As docs/durability.md says."""
+        await self._stop(self._nodes)
+        self._replace_disks()
+        missing = self._majority - (len(self._voters) - len(self._victims))
+        if self._victims == self._voters:  # only brokers have the metadata
+            controller, broker = self._nodes[self._victims[0]], self._nodes[self._survivors[0]]
+            log = {path: data for path, data in broker.copy_files().items() if DIRECTORY in path}
+            controller.replace_files(controller.copy_files() | log)
+        await self._start([*self._survivors, *self._victims[:missing]])
+        await self._start(self._victims[missing:])
+
+    def _replace_disks(self) -> None:
+        """Dynamic voters are formatted with the directory ids that the others know them by."""
+        meta_path = f"{LOG_DIR}/{META_PROPERTIES}"
+        for node_id, files in self._formatted.items():
+            if not self._cluster.parameters.dynamic_voters:
+                cluster_id = MetaProperties.decode(files[meta_path]).cluster_id
+                directory_id = random_uuid(self._new_ids)
+                files[meta_path] = MetaProperties(node_id, cluster_id, directory_id).encode()
+            self._nodes[node_id].replace_files(files)
+
+    def _configure_voters(self, voters: Sequence[int]) -> None:
+        if self._mishap == GROWN:
+            listed = ",".join(f"{v}@{self._plans[v].machine}:{CONTROLLER_PORT}" for v in voters)
+            for node_id in (*self._survivors, *voters):
+                self._nodes[node_id].configure({"controller.quorum.voters": listed})
+
+    # -- the cluster's life -----------------------------------------------------------------------
+
+    async def _make_history(self, members: Sequence[int], prefix: str) -> set[str]:
+        """Up to three epochs, then up to eight topics if there is a broker; their names."""
+        for _ in range(int(3 * self._random() ** 2)):
+            await self._stop(members)
+            await self._start(members)
+        brokers = [self._nodes[each].address for each in members if self._plans[each].is_broker]
+        names = [f"{prefix}{number}" for number in range(1 + int(8 * self._random()))]
+
+        async def create() -> None:
+            async with Admin(",".join(brokers), api_timeout_ms=API_TIMEOUT_MS) as admin:
+                for name in names:
+                    await admin.create_topic(NewTopic(name, 1, len(brokers)))
+
+        if brokers:
+            task = self._cluster.loop.machine(f"{prefix} creator").start(create)
+            await self._cluster.within(SETTLES_S, [task], "the topics are not created")
+        await asyncio.sleep(0.5 + 3 * self._random())
+        return set(names)
+
+    def _start_soon(self, node_ids: Collection[int]) -> None:
+        for node_id in node_ids:
+            if self._nodes[node_id].down.is_set():
+                self._nodes[node_id].start()
+
+    async def _start(self, node_ids: Collection[int]) -> None:
+        def who_waits() -> str:
+            waiting = [each for each in node_ids if self._known_topics(each) is None]
+            return f"nodes {waiting} have not started" if waiting else ""
+
+        self._start_soon(node_ids)
+        await self._cluster.until(SETTLES_S, who_waits)
+
+    async def _stop(self, node_ids: Collection[int]) -> None:
+        """Each in its own way: cleanly, by a kill, by a loss of power."""
+        nodes = [self._nodes[node_id] for node_id in node_ids]
+        for node in nodes:
+            if node.is_serving and self._random() < 0.3:
+                node.stop()
+            else:
+                node.crash(power=self._random() < 0.3)
+        for node in nodes:
+            await node.down.wait()
+
+    async def _until_known(self, node_ids: Collection[int]) -> None:
+        def who_differs() -> str:
+            known = {node_id: self._known_topics(node_id) for node_id in node_ids}
+            return "" if all(each == self._topics for each in known.values()) else f"{known}"
+
+        await self._cluster.until(SETTLES_S, who_differs)
+
+    def _known_topics(self, node_id: int) -> set[str] | None:
+        """None unless the node serves what it has from a leader."""
+        node = self._nodes[node_id]
+        quorum = quorum_of(node.broker) if node.broker is not None and node.is_serving else None
+        return set(quorum.image.topics) if quorum is not None and quorum.has_caught_up() else None
+
+    def _partitions(self, node_id: int) -> list[str]:
+        return [
+            name for name in self._nodes[node_id].disk.mount().listdir(LOG_DIR) if "old" in name
+        ]
+
+
+def run_lost_disks(
+    seed: int,
+    *,
+    topology: str | None = None,
+    order: Order = "hosts",
+    faults: Sequence[str] = MISHAPS,
+    keep: Sequence[int] | None = None,
+    with_trace: bool = False,
+    until_violated: bool = False,
+) -> ClusterOutcome:
+    """One of `faults` strikes, so there is nothing to `keep`. The arguments are `run_cluster`'s."""
+    with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
+        loop.trace = [] if with_trace else None
+        random = loop.stream("climate").random
+        mishap = faults[int(random() ** 2 * len(faults))] if faults else REPLACED
+        topology = topology or _SHAPES[int(random() * len(_SHAPES))]
+        if sum(plan.is_controller for plan in TOPOLOGIES[topology]) == 1:
+            mishap = REPLACED
+        parameters = ClusterParameters(
+            topology,
+            {
+                "broker.session.timeout.ms": "2000",
+                "broker.heartbeat.interval.ms": "500",
+                **(_SHORT_LOG if random() < 0.4 else {}),
+            },
+            dynamic_voters=mishap != GROWN and random() < 0.3,
+        )
+        cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES), is_watched=False)
+        cluster.fault_injector.injected[mishap] = 1
+        scenario = LostDisksScenario(cluster, mishap, random)
+        cluster.play(scenario.run(), until_violated=until_violated)
+        return cluster.outcome(seed, [], 0, 0)
