@@ -178,6 +178,8 @@ def many_groups(directory: str, count: int) -> float:
         new_id = init_producer_id.InitProducerIdRequest
         _pipelined(peer, (new_id(transactional_id=t, transaction_timeout_ms=1000) for t in ids), 4)
         broker.request("ListGroups", list_groups.ListGroupsRequest(), 5)
+        stable = list_groups.ListGroupsRequest(states_filter=["Stable"])
+        broker.request("ListGroups that finds none", stable, 5)
         broker.request("ListTransactions", list_transactions.ListTransactionsRequest(), 1)
         description = describe_groups.DescribeGroupsRequest(groups=ids)
         broker.request("DescribeGroups of all", description, 5)

@@ -57,9 +57,9 @@ keys of Apache Kafka 4.3; a `server.properties` written for Kafka works as it is
   held to Kafka's own rules.
 - **Advertised addresses**: where neither `advertised.listeners` nor the listener names a host (or
   names 0.0.0.0), each client is told the address by which it came.
-- **Signals and exit codes**: SIGTERM and SIGINT stop cleanly (0), a second one a moment later ends
-  the process at once (128 + its number); 1 when the broker cannot start or its disks fail, 2 on a
-  wrong setting.
+- **Signals and exit codes**: SIGTERM, SIGINT and SIGHUP stop cleanly (0), a second SIGTERM or
+  SIGINT a moment later ends the process at once (128 + its number); 1 when the broker cannot start
+  or its disks fail, 2 on a wrong setting.
 - **Changing while running** (`kafka-configs --alter`): *broker* keys one broker at a time,
   *cluster* keys for one broker or for all of them.
 

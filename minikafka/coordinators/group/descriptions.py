@@ -58,6 +58,13 @@ def list_groups(
     """Groups in one of `states` and of one of `types` (any case; none named: all)."""
     wanted_states = {each.lower() for each in states}
     wanted_types = {each.lower() for each in types}
+
+    def is_wanted(group_type: str, group_state: str) -> bool:
+        return (not wanted_types or group_type in wanted_types) and (
+            not wanted_states or group_state.lower() in wanted_states
+        )
+
+    classic_states = [each for each in GroupState if is_wanted(CLASSIC_TYPE, each.value)]
     modern_groups = state.modern_groups.copy()  # the caller may take its time
     classic = (
         ListedGroup(
@@ -67,7 +74,7 @@ def list_groups(
             group_type=CLASSIC_TYPE,
         )
         for group in list(state.groups.values())
-        if group.group_id not in modern_groups
+        if group.state in classic_states and group.group_id not in modern_groups
     )
     modern = (
         ListedGroup(
@@ -77,10 +84,6 @@ def list_groups(
             group_type=group.kind.name,
         )
         for group in modern_groups.values()
+        if is_wanted(group.kind.name, group.state)
     )
-    return (
-        group
-        for group in chain(classic, modern)
-        if (not wanted_types or group.group_type in wanted_types)
-        and (not wanted_states or group.group_state.lower() in wanted_states)
-    )
+    return chain(classic, modern)
