@@ -75,7 +75,7 @@ class DescriptorQuota:
                 "%d connections are all that the limit of %d open files leaves room for: idle ones "
                 "are closed and new ones wait; raise it (ulimit -n, LimitNOFILE=). "
                 "Most are from %s",
-                len(open_ones),
+                self._count_sockets() + len(self.arriving),
                 descriptor_shares().limit,
                 max(self._quotas.by_ip, key=self._quotas.by_ip.__getitem__),
             )
