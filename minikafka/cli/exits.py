@@ -18,6 +18,14 @@ class ToolError(Exception):
         self.exit_code = exit_code
 
 
+class IncompleteError(ToolError):
+    """The tool has shown what it has; each of the `lines` names something that is missing."""
+
+    def __init__(self, lines: list[str]) -> None:
+        super().__init__("; ".join(lines))
+        self.lines = lines
+
+
 class UsageError(ToolError):
     """The words on the command line do not fit together."""
 

@@ -13,10 +13,12 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
-from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, ToolError
+from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, IncompleteError, ToolError
 from minikafka.cli.habits import connection_last, in_our_words
+from minikafka.cli.text import printable
 
 if TYPE_CHECKING:
+    from argparse import ArgumentParser
     from collections.abc import Sequence
 
 USAGE_TEXT: Final = """\
@@ -26,11 +28,12 @@ usage: minikafka <command> [arguments]
   up        run a cluster of brokers on this machine
   produce   write records: lines, a format of your choice or JSON from stdin
   consume   read records, in a format of your choice or as JSON
-  topics    list, describe, create, delete, alter; offsets, delete-records
-  groups    list, describe, delete; reset-offsets, delete-offsets
+  topics    list, describe, create, delete, alter; offsets, sizes, delete-records
+  partitions  reassign replicas, watch and cancel their moves; elect leaders
+  groups    list, describe, lag, delete; reset-offsets, export-offsets, delete-offsets
   transactions  list, describe; find and abort those that hang
   configs   list, describe, alter: of topics, brokers, groups, client metrics
-  cluster   describe; features, quorum, log-dirs, api-versions
+  cluster   health, describe, quorum, features, log-dirs, api-versions; retire, voters
   doctor    find out what is wrong with a cluster or a node, and what to change
   acls      list, add, remove
   users     list, set, delete: the passwords for SCRAM
@@ -39,6 +42,7 @@ usage: minikafka <command> [arguments]
   storage   format data directories, say what is in them, make ids
   dump-log  print what is in log segments, indexes and snapshots
   bench     answer questions about Kafka by experiment: list, run, report, profile
+  completion  let Tab complete these words in bash, zsh and fish
   version   print the version
 
 `minikafka <command> --help` tells more.
@@ -49,6 +53,7 @@ _TOOLS: Final = (
     "produce",
     "consume",
     "topics",
+    "partitions",
     "groups",
     "transactions",
     "configs",
@@ -78,6 +83,12 @@ def main(words: Sequence[str] | None = None) -> int:
             from minikafka.broker.main import main as run_broker
 
             return run_broker(rest)
+        case "completion":
+            from minikafka.cli.completion import complete
+
+            return complete(
+                rest, USAGE_TEXT, lambda tool: _parser(tool) if tool in _TOOLS else None
+            )
         case _ if command in _TOOLS:
             return _run_tool(command, rest)
         case _:
@@ -85,36 +96,47 @@ def main(words: Sequence[str] | None = None) -> int:
             return USAGE
 
 
+def _package(tool: str) -> str:
+    return f"minikafka.cli.commands.{tool.replace('-', '_')}"
+
+
+def _parser(tool: str) -> ArgumentParser:
+    parser: ArgumentParser = import_module(f"{_package(tool)}.arguments").parser()
+    return parser
+
+
 def _run_tool(command: str, words: Sequence[str]) -> int:
-    """Turn every exception of a tool into an exit code and at most one line on stderr."""
-    package = f"minikafka.cli.commands.{command.replace('-', '_')}"
+    """Turn every exception of a tool into an exit code and what is wrong on stderr."""
     _speak_utf8(sys.stdout)
     _speak_utf8(sys.stderr)
     try:
         words = in_our_words(command, words)
-        options = import_module(f"{package}.arguments").parser().parse_args(words)
-        code = int(import_module(f"{package}.command").run(options))
+        options = _parser(command).parse_args(words)
+        code = int(import_module(f"{_package(command)}.command").run(options))
         sys.stdout.flush()
         return code
     except SystemExit as end:  # argparse has said why
         return end.code if isinstance(end.code, int) else USAGE
+    except IncompleteError as error:
+        return _complain(command, error.lines, FAILED)
     except ToolError as error:
-        return _complain(command, str(error), error.exit_code)
+        return _complain(command, [str(error)], error.exit_code)
     except BrokenPipeError:
         return _reader_has_gone()
     except KeyboardInterrupt:
         return INTERRUPTED
     except OSError as error:
         where = f"{error.filename}: " if error.filename else ""
-        return _complain(command, f"{where}{error.strerror or error}", FAILED)
+        return _complain(command, [f"{where}{error.strerror or error}"], FAILED)
 
 
-def _complain(command: str, text: str, code: int) -> int:
+def _complain(command: str, lines: list[str], code: int) -> int:
     try:
         sys.stdout.flush()
     except BrokenPipeError:
         _reader_has_gone()
-    sys.stderr.write(f"minikafka {command}: {' '.join(text.split())}\n")
+    for line in lines:
+        sys.stderr.write(f"minikafka {command}: {printable(' '.join(line.split()))}\n")
     return code
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from minikafka.operations.coordinators import OFFSETS_TOPIC, ask_coordinators
+from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, offsets_at
 from minikafka_client import (
@@ -21,7 +22,8 @@ from minikafka_client import (
 class PartitionProgress(NamedTuple):
     """A group in one partition; None for what is not there or not known.
 
-    The lag counts the offsets from the committed one to the end, as Kafka's tools do.
+    The lag counts the offsets from the committed one to the end, as Kafka's tools do. Of a share
+    group the offset is where its queue begins, the lag its backlog, and members share partitions.
     """
 
     place: TopicPartition
@@ -32,11 +34,16 @@ class PartitionProgress(NamedTuple):
 
 
 class GroupLag(NamedTuple):
-    """A group, and every partition that it has an offset of or has assigned to a member."""
+    """A group, and every partition that it has an offset of or has assigned to a member.
+
+    `group_type` is empty for a classic or consumer group that was asked for by name. `details` has
+    what only share groups and streams groups have.
+    """
 
     group: GroupDescription
     partitions: list[PartitionProgress]
     group_type: str
+    details: Details | None = None
 
     @property
     def total_lag(self) -> int:
@@ -49,11 +56,17 @@ class _Seen(NamedTuple):
 
     group: GroupDescription
     group_type: str
-    offsets: Mapping[TopicPartition, int]
+    details: Details | None
+    offsets: Mapping[TopicPartition, int | None]
+    backlogs: Mapping[TopicPartition, int | None]
 
     @property
     def owners(self) -> dict[TopicPartition, str]:
-        return {place: each.member_id for each in self.group.members for place in each.assignment}
+        members: dict[TopicPartition, list[str]] = {}
+        for member in self.group.members:
+            for place in member.assignment:
+                members.setdefault(place, []).append(member.member_id)
+        return {place: ",".join(ids) for place, ids in members.items()}
 
 
 async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupListing]:
@@ -86,14 +99,21 @@ async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list
     groups = [seen for seen in answers.values() if seen is not None]
     places = {place for seen in groups for place in (*seen.offsets, *seen.owners)}
     ends = await _end_offsets(survey, places)
-    return [GroupLag(seen.group, _progress(seen, ends), seen.group_type) for seen in groups]
+    return [
+        GroupLag(seen.group, _progress(seen, ends), seen.group_type, seen.details)
+        for seen in groups
+    ]
 
 
 async def _look_at(survey: Survey, name: str, group_type: str, timeout_ms: float) -> _Seen:
     admin = survey.admin
-    group = await admin.describe_group(name, timeout_ms=timeout_ms)
+    group, details = await describe_any_group(admin, name, timeout_ms, group_type)
+    if group.protocol_type == SHARE:
+        queues = await admin.list_share_group_offsets(name, timeout_ms=timeout_ms)
+        starts = {place: each.start_offset for place, each in queues.items()}
+        return _Seen(group, SHARE, details, starts, {p: each.lag for p, each in queues.items()})
     offsets = await admin.list_group_offsets(name, require_stable=False, timeout_ms=timeout_ms)
-    return _Seen(group, group_type, offsets)
+    return _Seen(group, group_type if details is None else STREAMS, details, offsets, {})
 
 
 async def _end_offsets(survey: Survey, places: set[TopicPartition]) -> dict[TopicPartition, int]:
@@ -112,5 +132,6 @@ def _progress(seen: _Seen, ends: Mapping[TopicPartition, int]) -> list[Partition
     for place in sorted({*seen.offsets, *owners}):
         offset, end = seen.offsets.get(place), ends.get(place)
         lag = None if offset is None or end is None else max(0, end - offset)
+        lag = seen.backlogs.get(place, lag)
         rows.append(PartitionProgress(place, offset, end, lag, owners.get(place)))
     return rows

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from minikafka.operations.errors import OperationError
+from minikafka.operations.group_kinds import SHARE, find_group, stored_offsets
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import (
     describe_topics,
@@ -13,7 +14,7 @@ from minikafka.operations.topics import (
     offsets_at,
     partition_name,
 )
-from minikafka_client import EARLIEST, LATEST, Admin, BrokerError, ErrorCode, TopicPartition
+from minikafka_client import EARLIEST, LATEST, Admin, TopicPartition
 
 Offsets = Mapping[TopicPartition, int]
 
@@ -58,6 +59,7 @@ class ResetPlan(NamedTuple):
 
     group_id: str
     changes: list[OffsetChange]
+    is_share_group: bool = False
 
 
 async def plan_reset(
@@ -65,13 +67,22 @@ async def plan_reset(
     group_id: str,
     target: ResetTarget,
     places: Iterable[TopicPartition] | None = None,
+    *,
+    is_share_group: bool = False,
 ) -> ResetPlan:
     """The new offsets, each within its log; a partition whose leader does not tell is a gap.
 
     Without `places` it is about those of ToOffsets, else about all that the group has offsets of.
+    `is_share_group` says what a group becomes that is not there yet.
     Raises OperationError, and ClientError if the group's coordinator does not answer.
     """
-    stored = await survey.admin.list_group_offsets(group_id, timeout_ms=survey.timeout_ms)
+    group = await find_group(survey.admin, group_id, survey.timeout_ms)
+    stored: Offsets = {}
+    if group is not None:
+        if is_share_group and group.protocol_type != SHARE:
+            raise OperationError(f"{group_id} is no share group")
+        is_share_group = group.protocol_type == SHARE
+        stored = await stored_offsets(survey.admin, group, survey.timeout_ms)
     if isinstance(target, ToOffsets):
         wanted = [p for p in (target.offsets if places is None else places) if p in target.offsets]
         if not wanted:
@@ -84,20 +95,18 @@ async def plan_reset(
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:
         new = await _within_logs(survey, {p: _aim(target, p, stored.get(p)) for p in wanted})
-    return ResetPlan(group_id, [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new])
+    changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
+    return ResetPlan(group_id, changes, is_share_group)
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
     """Store the offsets; a group that is not there is made. OperationError, ClientError."""
-    try:
-        members = (await admin.describe_group(plan.group_id)).members
-    except BrokerError as error:
-        if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
-            raise
-        members = []
-    if members:
+    group = await find_group(admin, plan.group_id)
+    if group is not None and group.members:
         raise OperationError(f"{plan.group_id} has members: offsets can be set when they have left")
-    await admin.alter_group_offsets(plan.group_id, {c.place: c.after for c in plan.changes})
+    alter = admin.alter_share_group_offsets if plan.is_share_group else admin.alter_group_offsets
+    if plan.changes:
+        await alter(plan.group_id, {change.place: change.after for change in plan.changes})
 
 
 async def _still_there(survey: Survey, places: list[TopicPartition]) -> list[TopicPartition]:

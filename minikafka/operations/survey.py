@@ -13,6 +13,7 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 5.0
+_AGAIN_S: Final = 0.05
 _AT_ONCE: Final = 32
 """Questions in flight: enough to hide the round trips, too few to hold up a broker's clients."""
 
@@ -49,6 +50,12 @@ class Survey:
         """What is missing so far: each subject once, with its first reason."""
         return list(self._gaps.values())
 
+    def aside(self) -> Survey:
+        """A survey with gaps of its own, for what the whole can do without."""
+        other = Survey(self.admin, self.timeout_ms / 1000)
+        other.silent_brokers = set(self.silent_brokers)
+        return other
+
     def miss(self, subject: str, why: str | ClientError) -> None:
         """Note a gap."""
         if isinstance(why, str):
@@ -61,6 +68,16 @@ class Survey:
         """Ask this broker no more if the error says that it has not answered at all."""
         if isinstance(error, Timeout) and not isinstance(error.__cause__, BrokerError):
             self.silent_brokers.add(broker_id)
+
+    async def until(self, is_seen: Callable[[], Awaitable[bool]]) -> bool:
+        """Ask again until the answer is yes, or for the timeout: brokers hear of changes late."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + self.timeout_ms / 1000
+        while not await is_seen():
+            if loop.time() >= deadline:
+                return False
+            await asyncio.sleep(_AGAIN_S)
+        return True
 
     async def ask(self, subject: str, call: Callable[[float], Awaitable[T]]) -> T | None:
         """What `call(timeout_ms)` returns; None and a gap if it raises ClientError."""

@@ -5,6 +5,9 @@
 
 A key, value or header value is a string when it is UTF-8 and null when it is null; other bytes are
 `{"base64": "…"}`. A header's value is never left out, names may repeat.
+
+What `kcat -J` prints is read too. It has `payload` and `ts`, its headers in one flat list, and in
+its strings the bytes as they are, UTF-8 or not.
 """
 
 from __future__ import annotations
@@ -26,6 +29,8 @@ class Line(NamedTuple):
     partition: int | None = None
     timestamp_ms: int | None = None
     topic: str | None = None
+    is_copy: bool = False
+    """Whether topic and partition only say where the record was read."""
 
 
 def bytes_json(data: bytes | None) -> Any:
@@ -71,9 +76,43 @@ def parse_record(text: bytes) -> Line:
     """A line of `produce --json`. ValueError with what is wrong."""
     if b"\0" in text:
         raise ValueError("holds a NUL: JSON is read as UTF-8, not as UTF-16")
-    found = json.loads(text)
+    found = json.loads(text.decode("utf-8-sig", "surrogateescape"))
     if not isinstance(found, dict):
         raise ValueError("not a JSON object")
+    if "payload" in found:
+        return _kcat_record(found)
+    return _record(found)
+
+
+def _kcat_record(found: Json) -> Line:
+    def raw(value: Any) -> Any:
+        is_text = isinstance(value, str)
+        return bytes_json(value.encode("utf-8", "surrogateescape")) if is_text else value
+
+    if "value" in found:
+        raise ValueError("has both a value and a payload")
+    headers = found.pop("headers", None) or []
+    if isinstance(headers, dict):  # name: values
+        pairs = [(name, v) for name, values in headers.items() for v in _listed(values)]
+    elif isinstance(headers, list) and len(headers) % 2 == 0:
+        pairs = list(zip(headers[::2], headers[1::2], strict=True))
+    else:
+        raise ValueError("headers are names and values in turn")
+    ours = {
+        "value": raw(found.pop("payload")),
+        "key": raw(found.pop("key", None)),
+        "timestamp": found.pop("ts", None),
+        "headers": [(name, raw(value)) for name, value in pairs],
+    }
+    rest = {name: value for name, value in found.items() if name not in ("tstype", "broker")}
+    return _record(ours | rest)._replace(is_copy=True)
+
+
+def _listed(values: Any) -> list[Any]:
+    return values if isinstance(values, list) else [values]
+
+
+def _record(found: Json) -> Line:
     unknown = found.keys() - _FIELDS
     if unknown:
         raise ValueError(f"unknown field {min(unknown)!r}")
@@ -97,7 +136,10 @@ def _bytes_of(name: str, value: Any) -> bytes | None:
     if value is None:
         return None
     if isinstance(value, str):
-        return value.encode()
+        try:
+            return value.encode()
+        except UnicodeEncodeError:
+            raise ValueError(f'{name} is not UTF-8: give such bytes as {{"base64": "…"}}') from None
     if isinstance(value, dict) and value.keys() == {"base64"} and isinstance(value["base64"], str):
         try:
             return b64decode(value["base64"], validate=True)
@@ -109,6 +151,7 @@ def _bytes_of(name: str, value: Any) -> bytes | None:
 def _header(pair: Any) -> tuple[str, bytes | None]:
     if not isinstance(pair, list | tuple) or len(pair) != 2 or not isinstance(pair[0], str):
         raise ValueError("headers are pairs of name and value")
+    _bytes_of("a header's name", pair[0])
     return pair[0], _bytes_of(f"header {pair[0]}", pair[1])
 
 

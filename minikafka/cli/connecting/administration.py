@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import Any
 
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import connected, run_async
-from minikafka.cli.exits import ToolError, UsageError
-from minikafka_client import Admin, TopicPartition
+from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
+from minikafka.cli.text import some_of
+from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
+from minikafka.operations.survey import DEFAULT_TIMEOUT_S
+from minikafka_client import Admin
 
 Action = Callable[[Admin, Namespace], Awaitable[int]]
+SurveyAction = Callable[[Survey, Namespace], Awaitable[None]]
 
 
 def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
@@ -25,6 +30,41 @@ def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
     return run_async(work())
 
 
+def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
+    """Run an action that shows what it can get. IncompleteError names the rest."""
+    arguments = configured_arguments(options, ADMIN)
+    bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
+
+    async def work() -> int:
+        async with connected(Admin(bootstrap, **arguments), bootstrap) as admin:
+            survey = Survey(admin, patience_s(arguments))
+            try:
+                await actions[options.action](survey, options)
+            except (OperationError, ToolError) as error:
+                code = error.exit_code if isinstance(error, ToolError) else FAILED
+                if not survey.gaps:
+                    raise ToolError(str(error), code) from error
+                raise IncompleteError([*gap_lines(survey.gaps), str(error)]) from error
+            if survey.gaps:
+                raise IncompleteError(gap_lines(survey.gaps))
+            return OK
+
+    return run_async(work())
+
+
+def patience_s(arguments: Mapping[str, Any]) -> float:
+    """How long a question may take: some seconds, or `default.api.timeout.ms` if that is given."""
+    return float(arguments.get("api_timeout_ms", 1000 * DEFAULT_TIMEOUT_S)) / 1000
+
+
+def gap_lines(gaps: Iterable[Gap]) -> list[str]:
+    """A line for each reason, with what is missing for it."""
+    subjects: dict[str, list[str]] = {}
+    for gap in gaps:
+        subjects.setdefault(gap.reason, []).append(gap.subject)
+    return [f"{some_of(names)}: {reason}" for reason, names in subjects.items()]
+
+
 def key_values(words: Iterable[str], option: str) -> dict[str, str]:
     """`key=value` words. UsageError."""
     found = {}
@@ -36,25 +76,9 @@ def key_values(words: Iterable[str], option: str) -> dict[str, str]:
     return found
 
 
-async def require_broker(admin: Admin, broker_id: int) -> None:
-    """ToolError when there is no such broker; one that is down may come back, and is waited for."""
-    nodes = (await admin.describe_cluster(include_fenced=True)).nodes
-    if all(node.node_id != broker_id for node in nodes):
-        there = ", ".join(str(node.node_id) for node in nodes)
-        raise ToolError(f"there is no broker {broker_id}; there are {there}")
-
-
-async def places_named(admin: Admin, words: Iterable[str]) -> list[TopicPartition]:
-    """The partitions of `TOPIC` or `TOPIC:1,2`, each once. Raises BrokerError, UsageError."""
-    found: dict[TopicPartition, None] = {}
-    for word in words:
-        topic, colon, numbers = word.partition(":")
-        there = list((await admin.describe_topic(topic)).partitions)
-        if colon and not all(number.isdecimal() for number in numbers.split(",")):
-            raise UsageError(f"--topic {word}: TOPIC or TOPIC:1,2")
-        wanted = [int(number) for number in numbers.split(",")] if colon else there
-        for partition in wanted:
-            if partition not in there:
-                raise UsageError(f"{topic} has no partition {partition}")
-            found[TopicPartition(topic, partition)] = None
-    return list(found)
+async def require_broker(survey: Survey, broker_id: int) -> Broker:
+    """ToolError when there is no such broker."""
+    brokers = {broker.node_id: broker for broker in await list_brokers(survey)}
+    if broker_id not in brokers:
+        raise ToolError(f"there is no broker {broker_id}; there are {', '.join(map(str, brokers))}")
+    return brokers[broker_id]

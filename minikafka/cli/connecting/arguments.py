@@ -52,3 +52,18 @@ def add_admin_connection(parser: ArgumentParser) -> None:
     """`-b`, `-X`, `-F` and `--json`."""
     add_connection(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON document")
+
+
+def add_regex(parser: ArgumentParser, *letters: str) -> None:
+    """`--regex`, without which a name is never a pattern."""
+    parser.add_argument(
+        *letters,
+        "--regex",
+        action="store_true",
+        help="the names are patterns (RE2) for whole names",
+    )
+
+
+def add_yes(parser: ArgumentParser) -> None:
+    """`--yes`, of commands that ask a person before they destroy something."""
+    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")

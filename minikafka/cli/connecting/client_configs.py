@@ -14,7 +14,11 @@ from typing import Any, Final
 
 from minikafka.broker.configuration_files import read_properties
 from minikafka.cli.connecting.arguments import DefaultBootstrap
-from minikafka.cli.connecting.client_security import is_security_key, security_arguments
+from minikafka.cli.connecting.client_security import (
+    SECURITY_ARGUMENTS,
+    is_security_key,
+    security_arguments,
+)
 from minikafka.cli.exits import UsageError
 from minikafka.settings.text_file import TextFileError
 from minikafka_client.options.values import assignors
@@ -30,6 +34,12 @@ def configured_arguments(options: Namespace, table: _Table) -> Arguments:
     if not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
     return found | client_arguments(options.configs, table)
+
+
+def admin_arguments(arguments: Arguments) -> Arguments:
+    """Those of a consumer's arguments that an admin client beside it takes."""
+    names = {name for name, _ in ADMIN.values()} | SECURITY_ARGUMENTS
+    return {name: value for name, value in arguments.items() if name in names}
 
 
 def _from_file(path: str, table: _Table) -> Arguments:
@@ -152,4 +162,8 @@ CONSUMER: Final[_Table] = {
     "heartbeat.interval.ms": ("heartbeat_interval_ms", int),
     "enable.auto.commit": ("auto_commit", _BOOLEAN),
     "auto.commit.interval.ms": ("auto_commit_ms", float),
+}
+SHARE_CONSUMER: Final[_Table] = {
+    **ADMIN,
+    **{key: each for key, each in CONSUMER.items() if key.startswith(("fetch.", "check."))},
 }

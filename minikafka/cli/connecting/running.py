@@ -7,19 +7,30 @@ import logging
 import signal
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.text import printable
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.late_imports import pin_modules
-from minikafka_client import Admin, Consumer, Producer
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _SOON_OVER_S = 1.0
 """Most tools end within this; one that goes on shall outlive an upgrade of what it may need."""
 
-C = TypeVar("C", Admin, Consumer, Producer)
+
+class _Client(Protocol):
+    async def start(self) -> None: ...
+    async def close(self) -> None: ...
+
+
+C = TypeVar("C", bound=_Client)
+
+
+class _OneLine(logging.Formatter):
+    def formatMessage(self, record: logging.LogRecord) -> str:
+        return printable(super().formatMessage(record))
 
 
 @asynccontextmanager
@@ -38,7 +49,9 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
 def run_async(work: Coroutine[Any, Any, int]) -> int:
     """The exit code; 128 + signal after SIGINT and SIGTERM. ToolError for what a client raises."""
     # What the client warns of while it goes on trying, such as a broker that cannot be reached.
-    logging.basicConfig(format="minikafka: %(message)s", level=logging.WARNING)
+    handler = logging.StreamHandler()
+    handler.setFormatter(_OneLine("minikafka: %(message)s"))
+    logging.basicConfig(handlers=[handler], level=logging.WARNING)
     try:
         return asyncio.run(_until_signalled(work))
     except ConfigError as error:

@@ -4,15 +4,34 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
+
+from minikafka.cli.text import printable
 
 Rows = Iterable[Sequence[object]]
 
 
 def print_json(document: Any) -> None:
-    """One document, indented."""
-    sys.stdout.write(json.dumps(document, indent=2, ensure_ascii=False) + "\n")
+    """One document, indented; what a terminal would not show as text is escaped."""
+    for line in json.dumps(document, indent=2, ensure_ascii=False).split("\n"):
+        if not line.isprintable():
+            line = "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line)
+        sys.stdout.write(line + "\n")
+
+
+def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None:
+    """A table, or a list of objects; `columns` has the key in JSON of each title."""
+    if as_json:
+        print_json([dict(zip(columns.values(), row, strict=True)) for row in rows])
+    else:
+        print_table(list(columns), rows)
+
+
+def tell(text: str) -> None:
+    """A line for the person, on stderr, behind what was printed so far."""
+    sys.stdout.flush()
+    sys.stderr.write(printable(text) + "\n")
 
 
 def print_table(titles: Sequence[str], rows: Rows) -> None:
@@ -35,18 +54,21 @@ def joined(numbers: Iterable[int]) -> str:
     return ",".join(map(str, numbers))
 
 
+def by_topic_text(places: Iterable[tuple[str, int]]) -> str | None:
+    """`orders:0,1 payments:2`; None without any."""
+    topics: dict[str, list[int]] = {}
+    for topic, partition in sorted(places):
+        topics.setdefault(topic, []).append(partition)
+    return " ".join(f"{topic}:{joined(numbers)}" for topic, numbers in topics.items()) or None
+
+
 def _text(cell: object) -> str:
     if cell is None:
         return "-"
     if isinstance(cell, bool):
         return "yes" if cell else "no"
-    return str(cell)
+    return printable(str(cell))
 
 
 def _is_number(cell: str) -> bool:
     return cell == "-" or cell.removeprefix("-").isdecimal()
-
-
-def printable(text: str) -> str:
-    """With escapes for what a terminal would obey or hide."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

@@ -37,13 +37,14 @@ class Progress:
 
     def _say(self, before: str) -> None:
         elapsed = max(self._loop.time() - self._started, 0.001)
-        rate = f"{self.records / elapsed:,.0f} records/s, {_size(self.size_bytes / elapsed)}/s"
-        text = f"{self.records:,} records, {_size(self.size_bytes)}, {rate}"
+        rate = f"{self.records / elapsed:,.0f} records/s, {size_text(self.size_bytes / elapsed)}/s"
+        text = f"{self.records:,} records, {size_text(self.size_bytes)}, {rate}"
         sys.stderr.write(f"{before}{text}\x1b[K")
         sys.stderr.flush()
 
 
-def _size(size_bytes: float) -> str:
+def size_text(size_bytes: float) -> str:
+    """`512 B`, `1.5 MiB`."""
     for unit in _UNITS[:-1]:
         if size_bytes < _STEP:
             return f"{size_bytes:.1f} {unit}" if unit != "B" else f"{size_bytes:.0f} B"

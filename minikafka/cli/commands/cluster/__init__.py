@@ -1,1 +1,1 @@
-"""`minikafka cluster`: brokers, features, quorum and log directories."""
+"""`minikafka cluster`: health, brokers, features, quorum and log directories."""

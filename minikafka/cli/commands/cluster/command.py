@@ -6,59 +6,67 @@ from argparse import Namespace
 from typing import Any, Final
 
 from minikafka import __version__
-from minikafka.cli.connecting.administration import Action, key_values, require_broker, run_admin
+from minikafka.cli.commands.cluster.health import show_health
+from minikafka.cli.commands.cluster.membership import add_voter, remove_voter, retire
+from minikafka.cli.connecting.administration import (
+    SurveyAction,
+    key_values,
+    require_broker,
+    run_survey,
+)
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
-from minikafka.cli.connecting.running import run_async
-from minikafka.cli.exits import OK, UsageError
-from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.cli.exits import UsageError
+from minikafka.cli.terminal.output import print_json, print_table, tell
+from minikafka.operations import Broker, Survey, cluster_overview, list_brokers, log_dirs
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from minikafka_client import Admin
-from minikafka_client.admin.types import QuorumReplica
+from minikafka_client import AuthorizationError, QuorumReplica
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import ClientConfig
 
 
 def run(options: Namespace) -> int:
     """Run the action."""
-    if options.action == "api-versions":
-        return run_async(_api_versions(options))
-    return run_admin(options, _ACTIONS)
+    return run_survey(options, _ACTIONS)
 
 
-async def _describe(admin: Admin, options: Namespace) -> int:
-    found = await admin.describe_cluster()
+async def _describe(survey: Survey, options: Namespace) -> None:
+    look = survey.aside()
+    found = await cluster_overview(look)
+    for gap in look.gaps:
+        if isinstance(gap.error, AuthorizationError):  # the brokers are told to anybody
+            tell(f"minikafka cluster: the controller is not known: {gap.reason}")
+        else:
+            survey.miss(gap.subject, gap.error or gap.reason)
+    living = [_broker_json(each) for each in found.brokers if not each.is_fenced]
+    fenced = [_broker_json(each) for each in found.brokers if each.is_fenced]
     if options.json:
-        print_json(
-            {
-                "clusterId": found.cluster_id,
-                "controllerId": found.controller_id,
-                "brokers": [
-                    {"id": each.node_id, "host": each.host, "port": each.port, "rack": each.rack}
-                    for each in found.nodes
-                ],
-            }
-        )
-        return OK
+        document = {"clusterId": found.cluster_id, "controllerId": found.controller_id}
+        print_json(document | {"brokers": living} | ({"fencedBrokers": fenced} if fenced else {}))
+        return
     print_table(("cluster", "controller"), [(found.cluster_id, found.controller_id)])
-    rows = [(each.node_id, each.host, each.port, each.rack) for each in found.nodes]
-    print_table(("broker", "host", "port", "rack"), rows)
-    return OK
+    for title, brokers in (("broker", living), ("down (fenced)", fenced)):
+        print_table((title, "host", "port", "rack"), [tuple(each.values()) for each in brokers])
 
 
-async def _features(admin: Admin, options: Namespace) -> int:
+def _broker_json(broker: Broker) -> dict[str, Any]:
+    return {"id": broker.node_id, "host": broker.host, "port": broker.port, "rack": broker.rack}
+
+
+async def _features(survey: Survey, options: Namespace) -> None:
     for option, words in (("--upgrade", options.upgrade), ("--downgrade", options.downgrade)):
         if words:
-            await admin.update_features(_levels(words, option), downgrade=option == "--downgrade")
-    found = sorted((await admin.describe_features()).items())
+            await survey.admin.update_features(
+                _levels(words, option), downgrade=option == "--downgrade"
+            )
+    found = sorted((await survey.admin.describe_features(timeout_ms=survey.timeout_ms)).items())
     names = ("feature", "supportedMin", "supportedMax", "finalized")
     rows = [(name, *levels) for name, levels in found]
     if options.json:
         print_json([dict(zip(names, row, strict=True)) for row in rows])
     else:
         print_table(("feature", "min", "max", "finalized"), rows)
-    return OK
 
 
 def _levels(words: list[str], option: str) -> dict[str, int]:
@@ -68,8 +76,8 @@ def _levels(words: list[str], option: str) -> dict[str, int]:
     return {name: int(level) for name, level in levels.items()}
 
 
-async def _quorum(admin: Admin, options: Namespace) -> int:
-    found = await admin.describe_quorum()
+async def _quorum(survey: Survey, options: Namespace) -> None:
+    found = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
     if options.json:
         print_json(
             {
@@ -80,7 +88,7 @@ async def _quorum(admin: Admin, options: Namespace) -> int:
                 "observers": [_replica_json(each) for each in found.observers],
             }
         )
-        return OK
+        return
     row = (found.leader_id, found.leader_epoch, found.high_watermark)
     print_table(("leader", "epoch", "high watermark"), [row])
     roles = [("voter", each) for each in found.voters]
@@ -91,7 +99,6 @@ async def _quorum(admin: Admin, options: Namespace) -> int:
         for role, each in roles
     ]
     print_table(("role", "node", "log end", "lag"), rows)
-    return OK
 
 
 def _replica_json(replica: QuorumReplica) -> dict[str, Any]:
@@ -103,12 +110,12 @@ def _replica_json(replica: QuorumReplica) -> dict[str, Any]:
     }
 
 
-async def _log_dirs(admin: Admin, options: Namespace) -> int:
-    brokers = options.brokers or [each.node_id for each in (await admin.describe_cluster()).nodes]
+async def _log_dirs(survey: Survey, options: Namespace) -> None:
+    for broker in options.brokers or ():
+        await require_broker(survey, broker)
     documents = []
-    for broker in brokers:
-        await require_broker(admin, broker)
-        for directory in await admin.describe_log_dirs(broker):
+    for broker, directories in (await log_dirs(survey, options.brokers)).items():
+        for directory in directories:
             replicas = [
                 {
                     "topic": place.topic,
@@ -135,7 +142,6 @@ async def _log_dirs(admin: Admin, options: Namespace) -> int:
         print_json(documents)
     else:
         _print_log_dirs(documents)
-    return OK
 
 
 def _print_log_dirs(documents: list[dict[str, Any]]) -> None:
@@ -156,37 +162,39 @@ def _print_log_dirs(documents: list[dict[str, Any]]) -> None:
     )
 
 
-async def _api_versions(options: Namespace) -> int:
+async def _api_versions(survey: Survey, options: Namespace) -> None:
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
-    arguments = {"client_id": "minikafka-admin", **arguments}
-    cluster = Cluster(ClientConfig.of(bootstrap, arguments))
-    documents = []
+    cluster = Cluster(ClientConfig.of(bootstrap, {"client_id": "minikafka-admin", **arguments}))
+    request = ApiVersionsRequest(
+        client_software_name="minikafka-cli", client_software_version=__version__
+    )
+
+    async def ask(broker: int, timeout_ms: float) -> list[dict[str, Any]]:
+        deadline = cluster.deadline(timeout_ms / 1000)
+        answer = await cluster.ask(broker, request, ApiVersionsResponse, deadline)
+        return [
+            {
+                "api": _api_name(a.api_key),
+                "key": a.api_key,
+                "min": a.min_version,
+                "max": a.max_version,
+            }
+            for a in answer.api_keys
+        ]
+
     try:
         await cluster.start(cluster.config.connect_timeout_s)
-        for broker in options.brokers or sorted(cluster.nodes):
-            request = ApiVersionsRequest(
-                client_software_name="minikafka-cli", client_software_version=__version__
-            )
-            answer = await cluster.ask(broker, request, ApiVersionsResponse, cluster.deadline())
-            apis = [
-                {
-                    "api": _api_name(each.api_key),
-                    "key": each.api_key,
-                    "min": each.min_version,
-                    "max": each.max_version,
-                }
-                for each in answer.api_keys
-            ]
-            documents.append({"broker": broker, "apis": apis})
+        brokers = options.brokers or [each.node_id for each in await list_brokers(survey)]
+        found = await survey.each_broker(brokers, ask)
     finally:
         await cluster.close()
+    documents: list[dict[str, Any]] = [{"broker": b, "apis": apis} for b, apis in found.items()]
     if options.json:
         print_json(documents)
     else:
         rows = [(each["broker"], *api.values()) for each in documents for api in each["apis"]]
         print_table(("broker", "api", "key", "min", "max"), rows)
-    return OK
 
 
 def _api_name(key: int) -> str:
@@ -194,9 +202,14 @@ def _api_name(key: int) -> str:
     return "".join(word.capitalize() for word in ApiKey(key).name.split("_")) if known else "?"
 
 
-_ACTIONS: Final[dict[str, Action]] = {
+_ACTIONS: Final[dict[str, SurveyAction]] = {
+    "health": show_health,
     "describe": _describe,
     "features": _features,
     "quorum": _quorum,
     "log-dirs": _log_dirs,
+    "api-versions": _api_versions,
+    "retire": retire,
+    "add-voter": add_voter,
+    "remove-voter": remove_voter,
 }

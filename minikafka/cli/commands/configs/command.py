@@ -6,10 +6,16 @@ from argparse import Namespace
 from typing import Any, Final
 
 from minikafka.cli.commands.configs.arguments import KINDS
-from minikafka.cli.connecting.administration import Action, key_values, require_broker, run_admin
-from minikafka.cli.exits import OK, UsageError
+from minikafka.cli.connecting.administration import (
+    SurveyAction,
+    key_values,
+    require_broker,
+    run_survey,
+)
+from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_table
-from minikafka_client import Admin, ConfigEntry, ConfigOperation, ConfigSource, ResourceType
+from minikafka.operations import Survey
+from minikafka_client import ConfigEntry, ConfigOperation, ConfigSource, ResourceType
 
 _DEFAULTS: Final = (ConfigSource.DEFAULT_CONFIG, ConfigSource.STATIC_BROKER_CONFIG)
 _SECRET: Final = "(secret)"  # what is shown, not a secret
@@ -17,27 +23,28 @@ _SECRET: Final = "(secret)"  # what is shown, not a secret
 
 def run(options: Namespace) -> int:
     """Run the action."""
-    return run_admin(options, _ACTIONS)
+    return run_survey(options, _ACTIONS)
 
 
-async def _list(admin: Admin, options: Namespace) -> int:
+async def _list(survey: Survey, options: Namespace) -> None:
     for kind in options.kinds:
         if kind not in KINDS:
             raise UsageError(f"{kind}: one of {', '.join(KINDS)}")
-    found = await admin.list_config_resources(*(_kind(kind) for kind in options.kinds))
+    found = await survey.admin.list_config_resources(
+        *map(_kind, options.kinds), timeout_ms=survey.timeout_ms
+    )
     rows = [(kind.name.lower().replace("_", "-"), name) for kind, name in found]
     if options.json:
         print_json([{"kind": kind, "name": name} for kind, name in rows])
     else:
         print_table(("kind", "name"), [(kind, name or None) for kind, name in rows])
-    return OK
 
 
-async def _describe(admin: Admin, options: Namespace) -> int:
-    name = _name(options)
-    if name and options.kind.startswith("broker"):
-        await require_broker(admin, int(name))
-    found = await admin.describe_configs(_kind(options.kind), name, keys=options.keys)
+async def _describe(survey: Survey, options: Namespace) -> None:
+    name = await _name(survey, options)
+    found = await survey.admin.describe_configs(
+        _kind(options.kind), name, keys=options.keys, timeout_ms=survey.timeout_ms
+    )
     entries = [
         entry
         for entry in found.values()
@@ -47,7 +54,7 @@ async def _describe(admin: Admin, options: Namespace) -> int:
     if options.json:
         shown = [_as_json(entry, with_docs=options.docs) for entry in entries]
         print_json({"kind": options.kind, "name": name, "configs": shown})
-        return OK
+        return
     print_table(
         ("config", "value", "source", "read-only"),
         [
@@ -60,7 +67,6 @@ async def _describe(admin: Admin, options: Namespace) -> int:
             for entry in entries
         ],
     )
-    return OK
 
 
 def _as_json(entry: ConfigEntry, *, with_docs: bool) -> dict[str, Any]:
@@ -78,7 +84,7 @@ def _as_json(entry: ConfigEntry, *, with_docs: bool) -> dict[str, Any]:
     return shown | ({"documentation": entry.documentation} if with_docs else {})
 
 
-async def _alter(admin: Admin, options: Namespace) -> int:
+async def _alter(survey: Survey, options: Namespace) -> None:
     changes: dict[str, tuple[ConfigOperation, str] | None] = {}
     for words, operation in (
         (options.set, ConfigOperation.SET),
@@ -90,28 +96,28 @@ async def _alter(admin: Admin, options: Namespace) -> int:
     changes |= dict.fromkeys(options.delete)
     if not changes:
         raise UsageError("nothing to change: --set, --delete, --append or --subtract")
-    name = _name(options)
-    if name and options.kind.startswith("broker"):
-        await require_broker(admin, int(name))
-    await admin.alter_configs(
+    name = await _name(survey, options)
+    await survey.admin.alter_configs(
         _kind(options.kind), name, changes, validate_only=options.validate_only
     )
     if options.json:
         print_json({"kind": options.kind, "name": name, "changed": sorted(changes)})
-    return OK
 
 
 def _kind(word: str) -> ResourceType:
     return ResourceType[word.upper().replace("-", "_")]
 
 
-def _name(options: Namespace) -> str:
+async def _name(survey: Survey, options: Namespace) -> str:
     name = str(options.name)
     if not name and options.kind != "broker":
         raise UsageError(f"which {options.kind}?")
-    if options.kind.startswith("broker") and name and not name.isdecimal():
-        raise UsageError(f"brokers have numbers, not {name!r}")
+    if options.kind.startswith("broker") and name:
+        if not name.isdecimal():
+            raise UsageError(f"brokers have numbers, not {name!r}")
+        if (await require_broker(survey, int(name))).is_fenced:
+            raise ToolError(f"broker {name} is down, and only it can answer for its configs")
     return name
 
 
-_ACTIONS: Final[dict[str, Action]] = {"list": _list, "describe": _describe, "alter": _alter}
+_ACTIONS: Final[dict[str, SurveyAction]] = {"list": _list, "describe": _describe, "alter": _alter}

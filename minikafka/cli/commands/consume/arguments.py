@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, RawDescriptionHelpFormatter
 from typing import Final
 
-from minikafka.cli.connecting.arguments import add_connection
+from minikafka.cli.connecting.arguments import add_connection, add_regex
 
 _EPILOG: Final = """\
 tokens of -f:
@@ -14,9 +14,9 @@ tokens of -f:
   %% \\n \\r \\t \\0 \\\\ \\xHH     lengths of null are -1
 
 offsets of -o:
-  beginning, end, stored (by the group of -X group.id=…), N, -N (the last N of each partition),
-  s@MS (the first record from that time on); e@MS stops before that time, and may be given as well;
-  a date such as 2026-01-31T12:00 (UTC, or +02:00) will do for MS
+  beginning, end, stored (by the group of -X group.id=…), N, -N (the last N records of each
+  partition), s@MS or @MS (from that time on); e@MS stops before that time, and may be given too;
+  for MS also a date such as 2026-01-31T12:00 (UTC, or +02:00), or a time ago such as -2h
 """
 
 
@@ -29,6 +29,7 @@ def parser() -> ArgumentParser:
     found.formatter_class = RawDescriptionHelpFormatter
     found.epilog = _EPILOG
     found.add_argument("topics", nargs="+", metavar="TOPIC")
+    add_regex(found, "-r")
     add_connection(found)
     found.add_argument(
         "-o",
@@ -55,7 +56,8 @@ def parser() -> ArgumentParser:
         const="beginning",
         help="the same as -o beginning",
     )
-    found.add_argument("-G", "--group", help="share the partitions as a member of a group")
+    found.add_argument("-g", "-G", "--group", help="share the partitions as a member of a group")
+    found.add_argument("--share", metavar="GROUP", help="take records as a worker of a share group")
     found.add_argument(
         "-c",
         "-n",

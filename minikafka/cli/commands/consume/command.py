@@ -9,26 +9,37 @@ from __future__ import annotations
 import asyncio
 import sys
 from argparse import Namespace
-from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final
 
-from minikafka.cli.commands.consume.offsets import END, STORED, Range, parse_range, starts, stops
-from minikafka.cli.connecting.client_configs import ADMIN, CONSUMER, configured_arguments
-from minikafka.cli.connecting.client_security import SECURITY_ARGUMENTS
+from minikafka.cli.commands.consume.last_records import is_given_up, last_records_start
+from minikafka.cli.commands.consume.offsets import (
+    END,
+    STORED,
+    Range,
+    log_ranges,
+    parse_range,
+    starts,
+    stops,
+)
+from minikafka.cli.commands.consume.printing import plain_delimiter, record_printer
+from minikafka.cli.commands.consume.queue import work_on_queue
+from minikafka.cli.connecting.administration import gap_lines, patience_s
+from minikafka.cli.connecting.client_configs import CONSUMER, admin_arguments, configured_arguments
+from minikafka.cli.connecting.naming import topics_named
 from minikafka.cli.connecting.running import connected, run_async
-from minikafka.cli.exits import OK, UsageError
-from minikafka.cli.notation.escapes import unescape
-from minikafka.cli.notation.record_format import NULL, compile_format
+from minikafka.cli.exits import FAILED, OK, IncompleteError, UsageError
+from minikafka.cli.terminal.output import tell
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.reader import until_reader_goes
+from minikafka.operations import Survey, describe_topics
+from minikafka.operations.coordinators import OFFSETS_TOPIC
+from minikafka.operations.group_kinds import find_group
 from minikafka.protocol.errors import ErrorCode
-from minikafka.records.json_records import record_json
 from minikafka_client import (
     Admin,
     BrokerError,
     Consumer,
-    ConsumerRecord,
     FetchedBatch,
     NotConnected,
     Timeout,
@@ -38,10 +49,16 @@ from minikafka_client import (
 _LOOK_MS: Final = 200
 """How often to check whether the end was reached by records that are not returned, such as markers.
 """
+_AGAIN_S: Final = 1.0
+"""How long a partition that could not be had is asked for again, while the others wait."""
 
 
 def run(options: Namespace) -> int:
     """Check the options, then consume."""
+    if options.count is not None and options.count < 0:
+        raise UsageError("-c wants a number that is not negative")
+    if options.share is not None:
+        return run_async(work_on_queue(options))
     return run_async(_Consumption(options).run())
 
 
@@ -49,23 +66,27 @@ class _Consumption:
     """One run. `_stops` has the offsets where partitions end, if they do; `_done` what is through.
 
     `_written` is what went into stdout's buffer, `_done` what has left it.
+    `_missing` are the partitions whose leaders do not answer; the others are read without them.
     """
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
         self._arguments = configured_arguments(options, CONSUMER)
+        self._bootstrap = self._arguments.pop("bootstrap", options.bootstrap_server)
         self._range = parse_range(options.offsets)
         self._ends = options.exit or self._range.until_ms is not None
         self._left: int | None = options.count
-        self._show = _shower(options)
-        self._plain = _plain_delimiter(options)
+        self._show = record_printer(options)
+        self._plain = plain_delimiter(options)
         self._stops: dict[TopicPartition, int] = {}
         self._written: dict[TopicPartition, int] = {}
         self._done: dict[TopicPartition, int] = {}
         self._committed: dict[TopicPartition, int] = {}
+        self._missing: set[TopicPartition] = set()
         self._assigned_once = False
         if options.isolation is not None:
             self._arguments["isolation_level"] = options.isolation
+        self._reads_committed = self._arguments.get("isolation_level") == "read_committed"
         self._group = options.group
         if self._group is not None:
             self._arguments["group"] = self._group
@@ -75,29 +96,41 @@ class _Consumption:
         """Consume until there is a reason to end."""
         if self._left == 0:
             return OK
-        arguments = self._arguments
-        bootstrap = arguments.pop("bootstrap", self._options.bootstrap_server)
+        bootstrap = self._bootstrap
+        admin = Admin(bootstrap, **admin_arguments(self._arguments))
+        async with connected(admin, bootstrap):
+            self._survey = Survey(admin, patience_s(self._arguments))
+            topics = await topics_named(
+                self._survey, self._options.topics, regex=self._options.regex
+            )
+            await self._tell_what_is_not_there(topics)
+            if self._ends and "group" in self._arguments:
+                await self._require_coordinator()
+            await self._consume(topics)
+        return FAILED if self._missing and self._left != 0 else OK
+
+    async def _consume(self, topics: list[str]) -> None:
+        arguments, bootstrap = self._arguments, self._bootstrap
         commits = arguments.pop("auto_commit", True)
         interval_ms = arguments.pop("auto_commit_ms", 5_000)
         reset = arguments.pop("reset", None)
         if reset == "error":
             arguments["on_out_of_range"] = "error"
-        start = _start(reset, self._range)
+        self._start = _start(reset, self._range)
         progress = Progress(shown=not self._options.quiet and not sys.stdout.isatty())
         self._commits = commits and "group" in arguments
         self._consumer = consumer = Consumer(
             bootstrap,
-            *(self._options.topics if self._group is not None else ()),
-            start=start,
+            *(topics if self._group is not None else ()),
+            start=self._start,
             auto_commit_ms=None,
             on_assigned=self._assigned,
             on_revoked=self._revoked,
             **arguments,
         )
-        await self._tell_what_is_missing(bootstrap)
         async with connected(consumer, bootstrap):
             if self._group is None:
-                await self._assign(start)
+                await self._assign(await self._places(topics))
             try:
                 async with until_reader_goes(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
@@ -107,43 +140,88 @@ class _Consumption:
             finally:
                 progress.end()
             await self._commit()
-        return OK
 
-    async def _tell_what_is_missing(self, bootstrap: str) -> None:
+    async def _tell_what_is_not_there(self, topics: list[str]) -> None:
         """Asking for a topic as consumers do may create it: a mistyped name shall be noticed."""
-        names = {name for name, _ in ADMIN.values()} | SECURITY_ARGUMENTS
-        arguments = {name: value for name, value in self._arguments.items() if name in names}
-        async with connected(Admin(bootstrap, **arguments), bootstrap) as admin:
-            for topic in self._options.topics:
-                try:
-                    await admin.describe_topic(topic)
-                except BrokerError as error:
-                    if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                        text = f"there is no topic {topic}; brokers that may create it do so now"
-                        sys.stderr.write(f"minikafka consume: {text}\n")
+        for name, topic in (await self._survey.admin.describe_topics(topics)).items():
+            if (
+                isinstance(topic, BrokerError)
+                and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            ):
+                text = f"there is no topic {name}; brokers that may create it do so now"
+                tell(f"minikafka consume: {text}")
 
-    async def _assign(self, start: str) -> None:
-        """Take the partitions by hand. Raises BrokerError for a topic that is not there."""
-        consumer = self._consumer
+    async def _require_coordinator(self) -> None:
+        """IncompleteError if the group's offsets lie in a partition without a leader."""
+        survey, group = self._survey.aside(), self._arguments["group"]
+        topics = await describe_topics(self._survey, [OFFSETS_TOPIC], if_exists=True)
+        if any(each.leader < 0 for topic in topics.values() for each in topic.partitions.values()):
+            await survey.ask(f"group {group}", lambda ms: find_group(survey.admin, group, ms))
+        if survey.gaps:
+            raise IncompleteError(gap_lines(survey.gaps))
+
+    # --- partitions that are taken by hand
+
+    async def _places(self, topics: list[str]) -> list[TopicPartition]:
+        """Raises BrokerError for a topic that is not there."""
         places = []
-        for topic in self._options.topics:
-            there = await consumer.partitions(topic)
-            wanted = self._options.partitions or there
-            for partition in wanted:
+        for topic in topics:
+            there = await self._consumer.partitions(topic)
+            for partition in self._options.partitions or there:
                 if partition not in there:
                     raise UsageError(f"{topic} has no partition {partition}")
                 places.append(TopicPartition(topic, partition))
-        reset = "earliest" if start == "earliest" else "latest"
-        consumer.assign(await starts(consumer, places, self._range, reset))
-        if self._ends:
-            self._stops = await stops(consumer, places, self._range)
+        return places
+
+    async def _assign(self, places: list[TopicPartition]) -> None:
+        survey = self._survey.aside()
+        self._missing.update(places)
+        await self._take(places, survey)
+        _tell_gaps(survey)
         self._assigned_once = True
+
+    async def _take(self, places: list[TopicPartition], survey: Survey) -> None:
+        """Begin to read those of the partitions whose leaders tell where."""
+        consumer, wanted = self._consumer, self._range
+        logs = await log_ranges(survey, places, read_committed=self._reads_committed)
+        if wanted.offset is not None and wanted.offset < 0 and logs:
+            async with connected(self._scout(), self._bootstrap) as scout:
+                found = await last_records_start(survey, scout, logs, -wanted.offset)
+        else:
+            found = await starts(survey, consumer, logs, wanted, self._start)
+        if self._ends:
+            self._stops = await stops(survey, logs, wanted)
+            found = {place: offset for place, offset in found.items() if place in self._stops}
+        consumer.assign([*consumer.assignment, *found])
+        for place, offset in found.items():
+            consumer.seek(place, offset)
+        self._missing.difference_update(found)
+
+    def _scout(self) -> Consumer:
+        """A consumer that reads as ours does, but never waits at the end of a log."""
+        return Consumer(
+            self._bootstrap,
+            start="earliest",
+            isolation_level="read_committed" if self._reads_committed else "read_uncommitted",
+            fetch_max_wait_ms=10,
+            **admin_arguments(self._arguments),
+        )
+
+    def _go_without(self, places: list[TopicPartition], survey: Survey) -> None:
+        if places:
+            self._consumer.pause(*places)
+            self._missing.update(places)
+            _tell_gaps(survey)
 
     # --- in a group
 
     async def _assigned(self, places: list[TopicPartition]) -> None:
         if self._ends:
-            self._stops |= await stops(self._consumer, places, self._range)
+            self._missing.difference_update(places)
+            survey = self._survey.aside()
+            logs = await log_ranges(survey, places, read_committed=self._reads_committed)
+            self._stops |= await stops(survey, logs, self._range)
+            self._go_without([place for place in places if place not in self._stops], survey)
         self._assigned_once = self._assigned_once or bool(places)
 
     async def _revoked(self, places: list[TopicPartition]) -> None:
@@ -164,7 +242,7 @@ class _Consumption:
         try:
             await self._consumer.commit(new)
         except (NotConnected, Timeout, BrokerError) as error:
-            sys.stderr.write(f"minikafka consume: not committed: {error}\n")
+            tell(f"minikafka consume: not committed: {error}")
         else:
             self._committed |= new
 
@@ -188,6 +266,8 @@ class _Consumption:
             if loop.time() >= commit_at:
                 self._flush()
                 await self._commit()
+                if self._missing and not self._ends:
+                    await self._take(sorted(self._missing), Survey(self._survey.admin, _AGAIN_S))
                 commit_at = loop.time() + commit_every_s
         self._flush()
 
@@ -197,9 +277,15 @@ class _Consumption:
             return False
         consumer = self._consumer
         for place in consumer.assignment:
+            if place in self._missing:
+                continue
             stop = self._stops.get(place)
-            if stop is None or await consumer.position(place) < stop:
+            if stop is None:
                 return False
+            if await consumer.position(place) < stop:
+                if not is_given_up(survey := self._survey.aside(), consumer, place):
+                    return False
+                self._go_without([place], survey)
         return True
 
     def _write(self, batch: FetchedBatch) -> int:
@@ -234,9 +320,12 @@ class _Consumption:
         self._done |= self._written
 
 
+def _tell_gaps(survey: Survey) -> None:
+    for line in gap_lines(survey.gaps):
+        tell(f"minikafka consume: {line}")
+
+
 def _check(options: Namespace, wanted: Range, group: str | None) -> None:
-    if options.count is not None and options.count < 0:
-        raise UsageError("-c wants a number that is not negative")
     if options.group is not None and options.partitions:
         raise UsageError("-p does not go with -G: the group gives out the partitions")
     if options.group is not None and (wanted.offset is not None or wanted.from_ms is not None):
@@ -250,23 +339,3 @@ def _start(reset: str | None, wanted: Range) -> Any:
     if wanted.word in (None, STORED):
         return reset if reset in ("earliest", "latest") else "latest"
     return "latest" if wanted.word == END else "earliest"
-
-
-def _plain_delimiter(options: Namespace) -> bytes | None:
-    """What follows each value, if values are all that is printed."""
-    if options.json or options.format is not None or options.key_delimiter is not None:
-        return None
-    return None if options.null else unescape(options.delimiter)
-
-
-def _shower(options: Namespace) -> Callable[[ConsumerRecord], bytes]:
-    if options.json:
-        return lambda record: record_json(*record).encode() + b"\n"
-    null = NULL if options.null else b""
-    if options.format is not None:
-        return compile_format(options.format, null)
-    delimiter = options.delimiter.replace("%", "%%")
-    if options.key_delimiter is None:
-        return compile_format(f"%s{delimiter}", null)
-    between = options.key_delimiter.replace("%", "%%")
-    return compile_format(f"%k{between}%s{delimiter}", null)

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.times import time_ms
-from minikafka_client import Consumer, TopicPartition
+from minikafka.operations import Survey, offsets_at
+from minikafka_client import EARLIEST, LATEST, Consumer, TopicPartition
+
+Logs = Mapping[TopicPartition, range]
 
 BEGINNING: Final = "beginning"
 END: Final = "end"
@@ -49,8 +52,8 @@ def parse_range(words: Iterable[str]) -> Range:
             raise UsageError(f"-o {word}: there is a start already")
         elif word in _WORDS:
             found = found._replace(word=_WORDS[word])
-        elif word.startswith("s@"):
-            found = found._replace(from_ms=time_ms(word[2:], f"-o {word}"))
+        elif word.startswith(("s@", "@")):
+            found = found._replace(from_ms=time_ms(word.partition("@")[2], f"-o {word}"))
         elif re.fullmatch(r"-?\d+", word):
             found = found._replace(offset=int(word))
         else:
@@ -60,43 +63,40 @@ def parse_range(words: Iterable[str]) -> Range:
     return found
 
 
+async def log_ranges(
+    survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
+) -> dict[TopicPartition, range]:
+    """The offsets that can be read now, of the partitions whose leaders tell."""
+    first = await offsets_at(survey, places, EARLIEST)
+    ends = await offsets_at(survey, first, LATEST, read_committed=read_committed)
+    return {place: range(first[place].offset, end.offset) for place, end in ends.items()}
+
+
 async def starts(
-    consumer: Consumer, places: Iterable[TopicPartition], wanted: Range, reset: str
+    survey: Survey, consumer: Consumer, logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:
-    """The first offset to read in each partition. `reset`: earliest or latest, without a better."""
-    places = list(places)
-    first = await consumer.beginning_offsets(places)
-    end = await consumer.end_offsets(places)
-    if wanted.word == STORED:
-        stored = await consumer.committed(places)
-        return {
-            each: stored.get(each, (first if reset == "earliest" else end)[each]) for each in places
-        }
+    """The first offset to read in each log, but for `-N`. `reset`: earliest or latest."""
+    first = {place: log.start for place, log in logs.items()}
+    end = {place: log.stop for place, log in logs.items()}
+    if wanted.word == STORED and logs:
+        return (first if reset == "earliest" else end) | await consumer.committed(logs)
     if wanted.from_ms is not None:
-        return await _at_time(consumer, places, wanted.from_ms, end)
-    if wanted.offset is not None and wanted.offset < 0:
-        return {each: max(first[each], end[each] + wanted.offset) for each in places}
+        return await _at_time(survey, logs, wanted.from_ms)
     if wanted.offset is not None:
-        return dict.fromkeys(places, wanted.offset)
+        return dict.fromkeys(logs, wanted.offset)
     return end if wanted.word == END else first
 
 
-async def stops(
-    consumer: Consumer, places: Iterable[TopicPartition], wanted: Range
-) -> dict[TopicPartition, int]:
-    """The first offset not to read in each partition: where it ends now, or the time of `e@`."""
-    places = list(places)
-    end = await consumer.end_offsets(places)
+async def stops(survey: Survey, logs: Logs, wanted: Range) -> dict[TopicPartition, int]:
+    """The first offset not to read in each log: where it ends now, or the time of `e@`."""
     if wanted.until_ms is None:
-        return end
-    return await _at_time(consumer, places, wanted.until_ms, end)
+        return {place: log.stop for place, log in logs.items()}
+    return await _at_time(survey, logs, wanted.until_ms)
 
 
-async def _at_time(
-    consumer: Consumer,
-    places: list[TopicPartition],
-    time_ms: int,
-    end: dict[TopicPartition, int],
-) -> dict[TopicPartition, int]:
-    found = await consumer.offsets_for_times(dict.fromkeys(places, time_ms))
-    return {each: found[each].offset if found[each].offset >= 0 else end[each] for each in places}
+async def _at_time(survey: Survey, logs: Logs, time_ms: int) -> dict[TopicPartition, int]:
+    found = await offsets_at(survey, logs, time_ms)
+    return {
+        place: logs[place].stop if each.offset < 0 else min(each.offset, logs[place].stop)
+        for place, each in found.items()
+    }

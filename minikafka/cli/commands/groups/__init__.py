@@ -1,1 +1,1 @@
-"""`minikafka groups`: consumer groups and their offsets."""
+"""`minikafka groups`: groups of every kind, and their offsets."""

@@ -45,6 +45,14 @@ def parser() -> ArgumentParser:
         "--format",
         help=r"what a record looks like, as `consume -f` prints it: '%%k\t%%s\n'",
     )
-    layout.add_argument("--json", action="store_true", help="one JSON object a line")
+    layout.add_argument(
+        "--json",
+        "-J",
+        action="store_true",
+        help="a JSON object a line, of `consume --json` or `kcat -J`",
+    )
+    found.add_argument(
+        "--copy", action="store_true", help="write to TOPIC, whichever topic a line names"
+    )
     found.add_argument("-q", "--quiet", action="store_true", help="no progress on a terminal")
     return found

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import codecs
 import sys
 from argparse import Namespace
 from collections.abc import Callable
@@ -14,6 +15,7 @@ from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_input, parse_header
+from minikafka.cli.terminal.output import tell
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.records.json_records import Line, parse_record
@@ -23,12 +25,15 @@ Parse = Callable[[bytes], Line]
 
 _AT_THE_END_MS: Final = 5_000
 """How long the last records may take after a signal."""
+_BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 def run(options: Namespace) -> int:
     """Check the options, then produce."""
     if options.topic is None and not options.json:
         raise UsageError("which TOPIC? (only --json can name it line by line)")
+    if options.topic is None and options.copy:
+        raise UsageError("--copy: to which TOPIC?")
     return run_async(_Production(options).run())
 
 
@@ -47,6 +52,7 @@ class _Production:
         self._partitions: dict[str, int] = {}
         self._failure: ClientError | None = None
         self._line = 0
+        self._warned: set[str] = set()
 
     async def run(self) -> int:
         """Produce until the end of stdin. ToolError at the first line or batch that fails."""
@@ -72,9 +78,13 @@ class _Production:
         return OK
 
     async def _send_input(self, producer: Producer, progress: Progress) -> None:
+        is_first = True
         async for parts in split_input(sys.stdin.fileno(), self._delimiter):
             if self._parse is parse_record:
                 parts = [part for part in parts if part.strip()]
+            else:
+                self._warn_of_editors(parts, is_first=is_first)
+                is_first = False
             if self._is_plain:
                 await self._send_values(producer, parts)
             else:
@@ -83,6 +93,24 @@ class _Production:
             progress.add(len(parts), sum(map(len, parts)))
             if self._failure is not None:
                 return
+
+    def _warn_of_editors(self, parts: list[bytes], *, is_first: bool) -> None:
+        """What editors add to a text is written like all else: records may be any bytes."""
+        if is_first and parts[0].startswith(_BYTE_ORDER_MARKS):
+            self._warn(
+                "the input begins with a byte-order mark (BOM), which goes into the first record; "
+                "save it as UTF-8 without one"
+            )
+        if self._delimiter.endswith(b"\n") and b"\r\n" in b"\n".join([*parts, b""]):
+            self._warn(
+                r"lines end with a carriage return (CR), which goes into the records; "
+                r"-D '\r\n' leaves it out"
+            )
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.add(text)
+            tell(f"minikafka produce: warning: {text}")
 
     def _record(self, part: bytes) -> Line:
         self._line += 1
@@ -98,11 +126,19 @@ class _Production:
         return line._replace(key=key, value=value, headers=self._headers + line.headers)
 
     async def _send(self, producer: Producer, line: Line) -> None:
-        topic = line.topic or self._options.topic
+        given, named = self._options.topic, line.topic or self._options.topic
+        topic = given if given is not None and (line.is_copy or self._options.copy) else named
+        if given not in (None, topic):
+            self._warn(f"lines that name a topic go there, not to {given}; --copy changes that")
         if topic is None:
             raise ToolError(f"record {self._line}: no topic, and no TOPIC was given")
         count = self._partitions.get(topic) or await self._find(producer, topic)
-        partition = self._options.partition if line.partition is None else line.partition
+        partition = line.partition
+        is_elsewhere = topic != named and (
+            self._options.partition is not None or (partition or 0) >= count
+        )
+        if partition is None or is_elsewhere:
+            partition = self._options.partition
         if partition is not None and not 0 <= partition < count:
             raise ToolError(f"record {self._line}: {topic} has no partition {partition}")
         post = partial(

@@ -4,33 +4,40 @@ from __future__ import annotations
 
 import sys
 from argparse import Namespace
-from collections.abc import Iterable
+from functools import partial
 from typing import Any, Final
 
-from minikafka.cli.connecting.administration import Action, key_values, run_admin
+from minikafka.cli.commands.topics.records import delete_records
+from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.connecting.naming import among, matching, topics_named
+from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
-from minikafka.cli.terminal.output import joined, print_json, print_table
-from minikafka.cli.terminal.question import is_agreed, is_somebody_there
+from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
+from minikafka.cli.terminal.progress import size_text
+from minikafka.cli.terminal.question import confirm
+from minikafka.cli.text import counted
+from minikafka.operations import (
+    Survey,
+    describe_topics,
+    log_dirs,
+    offsets_at,
+    partitions_of,
+    topic_sizes,
+)
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
 from minikafka_client import (
     EARLIEST,
     LATEST,
     MAX_TIMESTAMP,
-    Admin,
     BrokerError,
     ConfigSource,
     NewTopic,
     ResourceType,
     TopicDescription,
-    TopicPartition,
 )
-
-ALL_RECORDS: Final = -1
-"""As the offset before which records are deleted."""
 
 _TIMES: Final = {"earliest": EARLIEST, "latest": LATEST, "max-timestamp": MAX_TIMESTAMP}
 
@@ -46,27 +53,27 @@ def run(options: Namespace) -> int:
         ]
         options.topic_configs += [word for word in options.configs if word not in ours]
         options.configs = ours
-    return run_admin(options, _ACTIONS)
+    return run_survey(options, _ACTIONS)
 
 
-async def _list(admin: Admin, options: Namespace) -> int:
-    names = await admin.list_topics(internal=options.internal)
+async def _list(survey: Survey, options: Namespace) -> None:
+    there = await survey.admin.list_topics(internal=options.internal, timeout_ms=survey.timeout_ms)
+    names = among(there, options.topics, regex=options.regex)
     if options.json:
         print_json(names)
     else:
         sys.stdout.write("".join(f"{name}\n" for name in names))
-    return OK
 
 
-async def _describe(admin: Admin, options: Namespace) -> int:
-    found = [
-        await admin.describe_topic(name) for name in options.topics or await admin.list_topics()
-    ]
-    configs = [await _changed_configs(admin, topic.name) for topic in found]
+async def _describe(survey: Survey, options: Namespace) -> None:
+    names = await topics_named(survey, options.topics, regex=options.regex)
+    found = await describe_topics(survey, names)
+    configs = await survey.each(found, "configs of {}".format, partial(_changed_configs, survey))
     if options.json:
-        print_json([_as_json(*each) for each in zip(found, configs, strict=True)])
-        return OK
-    for topic, changed in zip(found, configs, strict=True):
+        print_json([_as_json(topic, configs.get(name)) for name, topic in found.items()])
+        return
+    for name, topic in found.items():
+        changed = configs.get(name, {})
         print_table(
             ("topic", "id", "partitions", "internal", "configs"),
             [
@@ -93,11 +100,10 @@ async def _describe(admin: Admin, options: Namespace) -> int:
                 for each in topic.partitions.values()
             ],
         )
-    return OK
 
 
-async def _changed_configs(admin: Admin, name: str) -> dict[str, str | None]:
-    entries = await admin.describe_configs(ResourceType.TOPIC, name)
+async def _changed_configs(survey: Survey, name: str, timeout_ms: float) -> dict[str, str | None]:
+    entries = await survey.admin.describe_configs(ResourceType.TOPIC, name, timeout_ms=timeout_ms)
     return {
         key: entry.value
         for key, entry in entries.items()
@@ -105,7 +111,7 @@ async def _changed_configs(admin: Admin, name: str) -> dict[str, str | None]:
     }
 
 
-def _as_json(topic: TopicDescription, configs: dict[str, str | None]) -> dict[str, Any]:
+def _as_json(topic: TopicDescription, configs: dict[str, str | None] | None) -> dict[str, Any]:
     return {
         "name": topic.name,
         "topicId": uuid_text(topic.topic_id),
@@ -125,7 +131,7 @@ def _as_json(topic: TopicDescription, configs: dict[str, str | None]) -> dict[st
     }
 
 
-async def _create(admin: Admin, options: Namespace) -> int:
+async def _create(survey: Survey, options: Namespace) -> None:
     topic = NewTopic(
         options.topic,
         options.partitions,
@@ -134,10 +140,10 @@ async def _create(admin: Admin, options: Namespace) -> int:
         _assignments(options.replica_assignment),
     )
     try:
-        made = await admin.create_topic(topic, validate_only=options.validate_only)
+        made = await survey.admin.create_topic(topic, validate_only=options.validate_only)
     except BrokerError as error:
         if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and options.if_not_exists:
-            return OK
+            return
         raise
     if options.json:
         print_json(
@@ -148,7 +154,6 @@ async def _create(admin: Admin, options: Namespace) -> int:
                 "replicationFactor": made.replication_factor,
             }
         )
-    return OK
 
 
 def _assignments(text: str | None) -> dict[int, list[int]] | None:
@@ -161,14 +166,22 @@ def _assignments(text: str | None) -> dict[int, list[int]] | None:
     return dict(enumerate(lists))
 
 
-async def _delete(admin: Admin, options: Namespace) -> int:
+async def _delete(survey: Survey, options: Namespace) -> None:
+    admin, names = survey.admin, options.topics
+    if options.regex and options.if_exists:
+        names = matching(await admin.list_topics(), names)
+    elif options.regex:
+        names = await topics_named(survey, names, regex=True)
+    if options.regex and names:
+        what = f"This deletes {counted(len(names), 'topic')} and all records: {', '.join(names)}."
+        await confirm(what, yes=options.yes)
     deleted, failures = [], []
-    for name in options.topics:
+    for name in names:
         try:
             await admin.delete_topic(name)
         except BrokerError as error:
             if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or not options.if_exists:
-                failures.append(str(error))
+                failures.append(f"{error}{' (a pattern needs --regex)' if '*' in name else ''}")
             continue
         deleted.append(name)
     if options.json:
@@ -176,77 +189,53 @@ async def _delete(admin: Admin, options: Namespace) -> int:
     if failures:
         others = f"; deleted: {', '.join(deleted)}" if deleted else ""
         raise ToolError(f"{'; '.join(failures)}{others}")
-    return OK
 
 
-async def _alter(admin: Admin, options: Namespace) -> int:
-    await admin.create_partitions(options.topic, options.partitions)
+async def _alter(survey: Survey, options: Namespace) -> None:
+    await survey.admin.create_partitions(options.topic, options.partitions)
     if options.json:
         print_json({"name": options.topic, "partitions": options.partitions})
-    return OK
 
 
-async def _offsets(admin: Admin, options: Namespace) -> int:
+async def _offsets(survey: Survey, options: Namespace) -> None:
     time = options.time
     stamp = _TIMES[time] if time in _TIMES else time_ms(time, "--time")
-    places = await _all_places(admin, options.topics)
-    found = await admin.list_offsets(dict.fromkeys(places, stamp))
-    rows = [(*place, found[place].offset, found[place].timestamp_ms) for place in places]
+    names = await topics_named(survey, options.topics, regex=options.regex)
+    places = partitions_of(await describe_topics(survey, names))
+    found = await offsets_at(survey, places, stamp)
+    rows = []
+    for place in places:
+        offset, timestamp_ms = found[place][:2] if place in found else (None, None)
+        rows.append(
+            (*place, offset, None if timestamp_ms == -1 and not options.json else timestamp_ms)
+        )
+    titles = ("topic", "partition", "offset", "timestamp")
+    print_rows(dict(zip(titles, titles, strict=True)), rows, as_json=options.json)
+
+
+async def _sizes(survey: Survey, options: Namespace) -> None:
+    sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
+    if not options.regex:
+        await describe_topics(survey, options.topics)  # a name that is not there is a gap
+    rows = [sizes[name] for name in among(sizes, options.topics, regex=options.regex)]
     if options.json:
-        names = ("topic", "partition", "offset", "timestamp")
+        names = ("topic", "size", "oneCopySize", "partitions", "replicas")
         print_json([dict(zip(names, row, strict=True)) for row in rows])
-    else:
-        shown = [(*row[:3], None if row[3] < 0 else row[3]) for row in rows]
-        print_table(("topic", "partition", "offset", "timestamp"), shown)
-    return OK
+        return
+    shown: list[tuple[object, ...]] = [(*row, size_text(row.size_bytes)) for row in rows]
+    if len(rows) > 1:
+        totals = [sum(column) for column in list(zip(*rows, strict=True))[1:]]
+        shown.append(("(total)", *totals, size_text(totals[0])))
+    print_table(("topic", "bytes", "one copy", "partitions", "replicas", "size"), shown)
 
 
-async def _delete_records(admin: Admin, options: Namespace) -> int:
-    places = await _all_places(admin, [options.topic])
-    if options.partition is not None:
-        wanted = TopicPartition(options.topic, options.partition)
-        if wanted not in places:
-            raise UsageError(f"{options.topic} has no partition {options.partition}")
-        places = [wanted]
-    before = options.before
-    if before is None:
-        before = ALL_RECORDS
-        if not options.yes and is_somebody_there() and not await _may_empty(admin, places):
-            raise ToolError("nothing was deleted")
-    starts = await admin.delete_records(dict.fromkeys(places, before))
-    rows = [(*place, offset) for place, offset in starts.items()]
-    if options.json:
-        names = ("topic", "partition", "startOffset")
-        print_json([dict(zip(names, row, strict=True)) for row in rows])
-    else:
-        print_table(("topic", "partition", "start offset"), rows)
-    return OK
-
-
-async def _may_empty(admin: Admin, places: list[TopicPartition]) -> bool:
-    first = await admin.list_offsets(dict.fromkeys(places, EARLIEST))
-    end = await admin.list_offsets(dict.fromkeys(places, LATEST))
-    count = sum(end[place].offset - first[place].offset for place in places)
-    which = f"partition {places[0].partition}" if len(places) == 1 else f"{len(places)} partitions"
-    return await is_agreed(
-        f"This deletes every record in {which} of {places[0].topic}, about {count:,}. Go on?"
-    )
-
-
-async def _all_places(admin: Admin, topics: Iterable[str]) -> list[TopicPartition]:
-    return [
-        TopicPartition(name, partition)
-        for name in topics
-        for partition in (await admin.describe_topic(name)).partitions
-    ]
-
-
-_ACTIONS: Final[dict[str, Action]] = {
+_ACTIONS: Final[dict[str, SurveyAction]] = {
     "list": _list,
     "describe": _describe,
     "create": _create,
     "delete": _delete,
     "alter": _alter,
     "offsets": _offsets,
-    "delete-records": _delete_records,
+    "sizes": _sizes,
+    "delete-records": delete_records,
 }

@@ -1,0 +1,74 @@
+"""`minikafka cluster health`: ends with 0 only if it has seen everything, and all is well."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import Any
+
+from minikafka.cli.exits import ToolError
+from minikafka.cli.terminal.output import print_json, print_table
+from minikafka.cli.text import some_of
+from minikafka.operations import Health, Survey, cluster_health
+from minikafka.operations.topics import partition_name
+from minikafka_client import TopicPartition
+
+
+async def show_health(survey: Survey, options: Namespace) -> None:
+    """Print what is wrong, and what is only worth knowing. ToolError if something is wrong."""
+    health = await cluster_health(survey)
+    is_healthy = health.is_healthy and not survey.gaps
+    faults, notes = _faults(health), _notes(health)
+    overview = health.overview
+    living = [broker.node_id for broker in overview.brokers if not broker.is_fenced]
+    partitions = sum(len(topic.partitions) for topic in health.topics.values())
+    if options.json:
+        print_json(
+            {
+                "healthy": is_healthy,
+                "clusterId": overview.cluster_id,
+                "controllerId": overview.controller_id,
+                "brokers": living,
+                "partitions": partitions,
+                **{key: found for _, key, found in (*faults, *notes)},
+                "unseen": [str(gap) for gap in survey.gaps],
+            }
+        )
+    else:
+        headline = (is_healthy, overview.controller_id, len(living), len(health.topics), partitions)
+        print_table(("healthy", "controller", "brokers up", "topics", "partitions"), [headline])
+        rows = [
+            (title, len(found), some_of(list(map(_name, found)), 10))
+            for title, _, found in (*faults, *notes)
+        ]
+        print_table(("check", "count", "which"), rows)
+    if not health.is_healthy:
+        wrong = ", ".join(f"{title}: {len(found)}" for title, _, found in faults if found)
+        raise ToolError(f"not healthy ({wrong})")
+
+
+_Check = tuple[str, str, list[Any]]
+"""Its title, its key in JSON, and what it has found."""
+
+
+def _faults(health: Health) -> list[_Check]:
+    return [
+        ("brokers down", "fencedBrokers", health.fenced_brokers),
+        ("voters behind", "laggingVoters", health.lagging_voters),
+        ("failed log directories", "failedLogDirs", health.failed_log_dirs),
+        ("without a leader", "offline", health.offline),
+        ("under min ISR", "underMinIsr", health.under_min_isr),
+        ("under-replicated", "underReplicated", health.under_replicated),
+    ]
+
+
+def _notes(health: Health) -> list[_Check]:
+    return [
+        ("being moved", "reassigning", health.reassigning),
+        ("not led by the preferred", "notPreferred", health.not_preferred),
+    ]
+
+
+def _name(found: TopicPartition | tuple[int, str] | int) -> str:
+    if isinstance(found, TopicPartition):
+        return partition_name(found)
+    return str(found) if isinstance(found, int) else f"{found[1]} of {found[0]}"

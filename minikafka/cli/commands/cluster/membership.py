@@ -1,0 +1,122 @@
+"""`minikafka cluster retire`, `add-voter` and `remove-voter`: nodes come and go."""
+
+from __future__ import annotations
+
+import os
+import re
+from argparse import Namespace
+
+from minikafka.broker.configuration import load_file
+from minikafka.cli.commands.partitions.moving import (
+    plan_json,
+    plan_summary,
+    print_plan,
+    start,
+    watch,
+)
+from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.terminal.output import joined, print_json, tell
+from minikafka.cli.terminal.question import confirm
+from minikafka.operations import Survey, cluster_overview, voters
+from minikafka.operations.reassignments import look_at_replicas
+from minikafka.operations.retirement import finish_retirement, plan_retirement
+from minikafka.operations.throttles import remove_throttles
+from minikafka.protocol.json_form import uuid_text
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.quorum.storage import own_voter
+from minikafka.settings.declare import SettingError
+from minikafka.settings.text_file import TextFileError
+
+_Listeners = dict[str, tuple[str, int]]
+
+
+async def retire(survey: Survey, options: Namespace) -> None:
+    """Move a broker's replicas away and, if it is stopped, unregister it. It can be run again."""
+    node = options.node
+    now = await look_at_replicas(survey)
+    moves = plan_retirement(survey, now, node, allow_fewer_replicas=options.allow_fewer_replicas)
+    if not options.json:
+        print_plan(moves)
+    what = (
+        f"Broker {node} holds {await plan_summary(survey, moves) if moves else 'nothing to move'}"
+    )
+    is_unregistered = False
+    try:
+        if options.dry_run:
+            tell(f"{what}.")
+            return
+        await confirm(f"{what}. It is unregistered once it is empty and stopped.", yes=options.yes)
+        changed = {move.place for move in moves}
+        under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
+        if all_moves := [*moves, *under_way]:
+            await start(survey, all_moves, options.throttle)
+            await watch(survey, all_moves)
+        if options.throttle is not None or under_way:
+            await remove_throttles(survey, all_moves if options.throttle else ())
+        if survey.gaps:
+            raise ToolError(f"broker {node} stays registered: it may hold the only copy of these")
+        is_unregistered = await finish_retirement(survey, node)
+    finally:
+        if options.json:
+            print_json({**plan_json(moves), "broker": node, "unregistered": is_unregistered})
+    if is_unregistered:
+        tell(f"Broker {node} is unregistered.")
+    else:
+        tell(f"Broker {node} holds no replica. Stop it, and run this again to unregister it.")
+    quorum = (await cluster_overview(survey.aside())).quorum
+    if quorum is not None and any(voter.replica_id == node for voter in quorum.voters):
+        tell(f"Node {node} is a voter too: `minikafka cluster remove-voter {node}`.")
+
+
+async def add_voter(survey: Survey, options: Namespace) -> None:
+    """Let a controller vote that follows the quorum."""
+    if options.node_config is not None:
+        node, listeners = _configured(options.node_config)
+        if options.node not in (None, node):
+            raise UsageError(f"{options.node_config} is of node {node}, not {options.node}")
+    elif options.node is None:
+        raise UsageError("--listener needs the node's ID")
+    else:
+        node, listeners = options.node, _listeners(options.listeners)
+    directory_id = await voters.add_voter(survey, node, listeners)
+    if options.json:
+        print_json({"nodeId": node, "directoryId": uuid_text(directory_id)})
+
+
+def _configured(path: str) -> tuple[int, _Listeners]:
+    try:
+        settings = load_file(path, os.environ).settings()
+    except TextFileError as error:
+        raise ToolError(str(error)) from error
+    except SettingError as error:
+        raise ToolError(f"{path}: {error}") from error
+    endpoints = own_voter(settings, ZERO_UUID).endpoints
+    if not endpoints:
+        raise ToolError(f"{path}: the node has no controller listener")
+    return settings.node_id, {name: (host, port) for name, host, port in endpoints}
+
+
+def _listeners(words: list[str]) -> _Listeners:
+    found = {}
+    for word in ",".join(words).split(","):
+        parts = re.fullmatch(r"([\w-]+)://\[?([^\[\]/]+?)\]?:([0-9]{1,5})", word.strip())
+        if parts is None:
+            raise UsageError(f"--listener {word}: such as CONTROLLER://host:9093")
+        found[parts[1].upper()] = (parts[2], int(parts[3]))
+    return found
+
+
+async def remove_voter(survey: Survey, options: Namespace) -> None:
+    """Take a voter out, if those that stay can go on without it."""
+    node = options.node
+    voter, staying = await voters.plan_voter_removal(survey, node)
+    spare = (len(staying) - 1) // 2
+    await confirm(
+        f"This removes voter {node}. Of {joined(staying)}, {spare or 'none'} may fail then.",
+        yes=options.yes,
+    )
+    await survey.admin.remove_raft_voter(node, voter.directory_id)
+    if options.json:
+        print_json(
+            {"nodeId": node, "directoryId": uuid_text(voter.directory_id), "voters": staying}
+        )

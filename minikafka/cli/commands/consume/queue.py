@@ -1,0 +1,93 @@
+"""`minikafka consume --share`: as one of the workers of a share group (KIP-932).
+
+A record is accepted once it has been written out. What a reader of the pipe has not got is released
+at the end, and goes to another worker.
+"""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+from typing import Final
+
+from minikafka.cli.commands.consume.offsets import BEGINNING, END, parse_range
+from minikafka.cli.commands.consume.printing import record_printer
+from minikafka.cli.connecting.administration import patience_s
+from minikafka.cli.connecting.client_configs import (
+    SHARE_CONSUMER,
+    admin_arguments,
+    configured_arguments,
+)
+from minikafka.cli.connecting.naming import topics_named
+from minikafka.cli.connecting.running import connected
+from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.progress import Progress
+from minikafka.cli.terminal.reader import until_reader_goes
+from minikafka.operations import Survey
+from minikafka_client import Admin, ShareConsumer
+
+_AT_A_TIME: Final = 500
+_IDLE_MS: Final = 1000
+_STARTS: Final = {None: None, BEGINNING: "earliest", END: "latest"}
+
+
+async def work_on_queue(options: Namespace) -> int:
+    """Print and accept records, until there is a reason to end."""
+    wanted = parse_range(options.offsets)
+    if wanted.word not in _STARTS or wanted[1:] != (None, None, None):
+        raise UsageError("-o with --share: beginning or end, for a queue that has not begun")
+    if options.group or options.partitions or options.isolation:
+        raise UsageError("--share goes with none of -g, -p and --isolation: its group decides")
+    arguments = configured_arguments(options, SHARE_CONSUMER)
+    bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
+    async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
+        survey = Survey(admin, patience_s(arguments))
+        topics = await topics_named(survey, options.topics, regex=options.regex)
+    if options.count == 0:
+        return OK
+    worker: ShareConsumer[bytes, bytes] = ShareConsumer(
+        bootstrap,
+        *topics,
+        group=options.share,
+        start=_STARTS[wanted.word],
+        acknowledgement="explicit",
+        # Each record that is acquired and not printed has one delivery less.
+        max_records=min(options.count or _AT_A_TIME, _AT_A_TIME),
+        **arguments,
+    )
+    progress = Progress(shown=not options.quiet and not sys.stdout.isatty())
+    async with connected(worker, bootstrap):
+        try:
+            async with until_reader_goes(sys.stdout.fileno()):
+                await _pump(worker, options, progress)
+        finally:
+            progress.end()
+        await worker.commit()
+    return OK
+
+
+async def _pump(
+    worker: ShareConsumer[bytes, bytes], options: Namespace, progress: Progress
+) -> None:
+    show, left = record_printer(options), options.count
+    while left != 0:
+        records = await worker.next_batch(_IDLE_MS, max_records=left)
+        printed = b"".join(map(show, records))
+        sys.stdout.buffer.write(printed)
+        sys.stdout.buffer.flush()
+        for record in records:
+            worker.accept(record)
+        progress.add(len(records), len(printed))
+        if left is not None:
+            left -= len(records)
+        if options.exit and not records and await _is_done(worker):
+            return
+
+
+async def _is_done(worker: ShareConsumer[bytes, bytes]) -> bool:
+    """Whether the queue has no backlog, also none that others hold. ToolError if it is stuck."""
+    if worker.problem is not None:
+        raise ToolError(worker.problem)
+    await worker.commit()
+    backlog, places = await worker.backlog(), worker.assignment
+    return bool(places) and all(place in backlog and backlog[place].lag == 0 for place in places)

@@ -1,0 +1,101 @@
+"""`minikafka groups`: setting, saving and forgetting a group's offsets."""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+
+from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.notation.partition_files import partitions_document, read_offsets
+from minikafka.cli.notation.times import date_ms
+from minikafka.cli.terminal.output import print_json, print_table, tell
+from minikafka.operations import (
+    ResetTarget,
+    ShiftBy,
+    Survey,
+    ToOffset,
+    ToOffsets,
+    ToTime,
+    apply_reset,
+    plan_reset,
+)
+from minikafka.operations.group_kinds import SHARE, describe_any_group, stored_offsets
+from minikafka.operations.topics import partition_name
+from minikafka_client import EARLIEST, LATEST, TopicPartition
+
+
+async def reset_offsets(survey: Survey, options: Namespace) -> None:
+    """Show the new offsets, and store them with `--execute`."""
+    target = await _target(survey, options)
+    places = await places_named(survey, options.topics) if options.topics else None
+    is_share_group = options.type == SHARE
+    plan = await plan_reset(survey, options.group, target, places, is_share_group=is_share_group)
+    is_executed = options.execute and not survey.gaps
+    if is_executed:
+        await apply_reset(survey.admin, plan)
+    rows = [(*change.place, change.before, change.after) for change in plan.changes]
+    if options.json:
+        names = ("topic", "partition", "before", "after")
+        table = [dict(zip(names, row, strict=True)) for row in rows]
+        print_json({"group": options.group, "executed": is_executed, "offsets": table})
+    else:
+        print_table(("topic", "partition", "before", "after" if is_executed else "would be"), rows)
+    if isinstance(target, ToOffsets):
+        for place, _, after in plan.changes:
+            if (asked := target.offsets[place]) != after:
+                tell(f"minikafka groups: {partition_name(place)} has no offset {asked}: {after}")
+    if options.execute and not is_executed:
+        # A second run could not finish what a first had begun: it would shift the others twice.
+        raise ToolError("nothing was changed; --topic TOPIC:1,2 names the partitions that can be")
+
+
+async def _target(survey: Survey, options: Namespace) -> ResetTarget:
+    if options.to_earliest or options.to_latest:
+        return ToTime(EARLIEST if options.to_earliest else LATEST)
+    if options.to_datetime is not None:
+        return ToTime(date_ms(options.to_datetime, "--to-datetime"))
+    if options.to_timestamp is not None:
+        return ToTime(options.to_timestamp)
+    if options.to_offset is not None:
+        return ToOffset(options.to_offset)
+    if options.from_file is not None:
+        return ToOffsets(read_offsets(options.from_file, options.group))
+    if options.to_group is not None:
+        return ToOffsets(await _offsets_of(survey, options.to_group))
+    return ShiftBy(options.shift_by or 0)
+
+
+async def export_offsets(survey: Survey, options: Namespace) -> None:
+    """Print what is stored, as `kafka-consumer-groups --export` does; no leader is asked."""
+    offsets = await _offsets_of(survey, options.group)
+    if options.topics:
+        offsets = {
+            p: offsets[p] for p in await places_named(survey, options.topics) if p in offsets
+        }
+    if not offsets:
+        raise ToolError(f"{options.group} has no offsets")
+    if options.json:
+        print_json(partitions_document("offset", offsets))
+    else:
+        sys.stdout.writelines(f"{p.topic},{p.partition},{offsets[p]}\n" for p in offsets)
+
+
+async def _offsets_of(survey: Survey, name: str) -> dict[TopicPartition, int]:
+    group, _ = await describe_any_group(survey.admin, name, survey.timeout_ms)
+    return dict(sorted((await stored_offsets(survey.admin, group, survey.timeout_ms)).items()))
+
+
+async def delete_offsets(survey: Survey, options: Namespace) -> None:
+    """Forget the offsets of some topics or partitions."""
+    admin, name = survey.admin, options.group
+    places = await places_named(survey, options.topics)
+    group, _ = await describe_any_group(admin, name, survey.timeout_ms)
+    if group.protocol_type != SHARE:
+        await admin.delete_group_offsets(name, places)
+    elif any(":" in word for word in options.topics):
+        raise UsageError("a share group forgets whole topics only")
+    else:
+        await admin.delete_share_group_offsets(name, dict.fromkeys(options.topics))
+    if options.json:
+        print_json({"group": name, "deleted": [list(place) for place in places]})

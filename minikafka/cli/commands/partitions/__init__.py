@@ -1,0 +1,1 @@
+"""`minikafka partitions`: where their replicas are, and which of them lead."""

@@ -1,0 +1,153 @@
+"""`minikafka partitions`."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Collection
+from typing import Final
+
+from minikafka.cli.commands.partitions.moving import (
+    plan_json,
+    plan_summary,
+    print_plan,
+    start,
+    watch,
+)
+from minikafka.cli.connecting.administration import SurveyAction, run_survey
+from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.exits import UsageError
+from minikafka.cli.notation.partition_files import partitions_document, read_replicas
+from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table, tell
+from minikafka.cli.terminal.question import confirm
+from minikafka.cli.text import counted, some_of
+from minikafka.operations import Survey, describe_topics, partitions_of
+from minikafka.operations.elections import elect_leaders, plan_elections
+from minikafka.operations.reassignments import (
+    Move,
+    cancel_moves,
+    list_moves,
+    look_at_replicas,
+    move_progress,
+    moves_to,
+    plan_moves,
+)
+from minikafka.operations.throttles import remove_throttles
+from minikafka.operations.topics import partition_name
+from minikafka_client import TopicPartition
+
+
+def run(options: Namespace) -> int:
+    """Run the action."""
+    if options.action == "reassign":
+        if [bool(options.topics), options.all, options.from_file is not None].count(True) != 1:
+            raise UsageError("which partitions? One of TOPIC…, --all and --from-file")
+        if options.from_file is not None and (options.replication_factor or options.brokers):
+            raise UsageError("--from-file names the replicas itself")
+    return run_survey(options, _ACTIONS)
+
+
+async def _reassign(survey: Survey, options: Namespace) -> None:
+    moves, under_way = await _plan(survey, options)
+    if options.json:
+        print_json(plan_json(moves))
+    else:
+        print_plan(moves)
+    summary = await plan_summary(survey, moves) if moves else "Nothing is to move"
+    if not options.execute:
+        tell(f"{summary}.{' --execute does it.' if moves else ''}")
+        return
+    fewer = sum(len(move.after) < len(move.before) for move in moves)
+    if fewer:
+        await confirm(f"{summary}; {fewer:,} will have fewer replicas.", yes=options.yes)
+    else:
+        tell(f"{summary}.")
+    moves += under_way
+    await start(survey, moves, options.throttle)
+    if options.no_wait:
+        if options.throttle is not None:
+            tell("`minikafka partitions moves --wait` removes the throttle when they have moved.")
+    elif moves:
+        await watch(survey, moves)
+        if options.throttle is not None or under_way:
+            await remove_throttles(survey, moves if options.throttle else ())
+
+
+async def _plan(survey: Survey, options: Namespace) -> tuple[list[Move], list[Move]]:
+    """The moves to start, and those of the same partitions that are under way and fit the plan."""
+    places: Collection[TopicPartition]
+    if options.from_file is not None:
+        places = targets = read_replicas(options.from_file)
+        now = await look_at_replicas(survey)
+        moves = moves_to(survey, now, targets)
+    else:
+        named = await places_named(survey, options.topics, regex=options.regex)
+        now = await look_at_replicas(survey)
+        places = now.states.keys() if options.all else now.states.keys() & named
+        factors = {p: options.replication_factor or len(now.settled(p)) for p in sorted(places)}
+        brokers = options.brokers or [broker.node_id for broker in now.brokers]
+        # Who only asks for another number of replicas does not want the others moved.
+        balance = options.brokers is not None or options.replication_factor is None
+        moves = plan_moves(survey, now, factors, brokers, balance=balance)
+    changed = {move.place for move in moves}
+    return moves, [m for place, m in now.moving.items() if place in places and place not in changed]
+
+
+async def _moves(survey: Survey, options: Namespace) -> None:
+    moves = list((await list_moves(survey)).values())
+    if options.wait:
+        moves = await watch(survey, moves) if moves else []
+        await remove_throttles(survey)
+    progress = await move_progress(survey, moves) if moves else []
+    if options.json:
+        document = plan_json(moves)
+        for entry, each in zip(document["partitions"], progress, strict=True):
+            entry |= {"copiedBytes": each.copied_bytes, "totalBytes": each.total_bytes}
+        print_json(document)
+        return
+    print_table(
+        ("topic", "partition", "before", "after", "copied", "of bytes"),
+        [
+            (*move.place, joined(move.before), joined(move.after), *sizes)
+            for move, *sizes in progress
+        ],
+    )
+
+
+async def _cancel(survey: Survey, options: Namespace) -> None:
+    moving = await list_moves(survey)
+    if options.topics:
+        places = await places_named(survey, options.topics, regex=options.regex)
+        moving = {place: moving[place] for place in places if place in moving}
+    await cancel_moves(survey, moving.values())
+    await remove_throttles(survey)
+    if options.json:
+        print_json(partitions_document("replicas", {p: move.before for p, move in moving.items()}))
+    else:
+        rows = [(*place, joined(move.before)) for place, move in moving.items()]
+        print_table(("topic", "partition", "stays on"), rows)
+
+
+async def _elect(survey: Survey, options: Namespace) -> None:
+    if options.topics:
+        places = await places_named(survey, options.topics, regex=options.regex)
+    else:
+        places = partitions_of(await describe_topics(survey))
+    planned = await plan_elections(survey, places, unclean=options.unclean)
+    if options.unclean and planned:
+        names = some_of([partition_name(place) for place in planned])
+        await confirm(
+            f"This lets replicas that are out of sync lead {counted(len(planned), 'partition')}; "
+            f"records that they lack are lost for good: {names}.",
+            yes=options.yes,
+        )
+    held = await elect_leaders(survey, planned, unclean=options.unclean)
+    columns = {"topic": "topic", "partition": "partition", "led by": "before", "now by": "after"}
+    print_rows(columns, [(*e.place, e.before, e.after) for e in held], as_json=options.json)
+
+
+_ACTIONS: Final[dict[str, SurveyAction]] = {
+    "reassign": _reassign,
+    "moves": _moves,
+    "cancel": _cancel,
+    "elect": _elect,
+}

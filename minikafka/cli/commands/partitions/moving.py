@@ -1,0 +1,82 @@
+"""Moves of replicas before the operator's eyes: their plan, their start, their progress."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from typing import Any
+
+from minikafka.cli.notation.partition_files import partitions_document
+from minikafka.cli.terminal.output import joined, print_table, tell
+from minikafka.cli.terminal.progress import size_text
+from minikafka.cli.text import counted
+from minikafka.operations import Survey
+from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
+from minikafka.operations.throttles import remove_throttles, set_throttle
+from minikafka_client import ClientError
+
+
+def plan_json(moves: Collection[Move]) -> dict[str, Any]:
+    """The plan as Kafka's tool reads it, which passes over the `before` of each partition."""
+    document = partitions_document("replicas", {move.place: move.after for move in moves})
+    for entry, move in zip(document["partitions"], moves, strict=True):
+        entry["before"] = move.before
+    return document
+
+
+def print_plan(moves: Collection[Move]) -> None:
+    """The plan as a table."""
+    print_table(
+        ("topic", "partition", "before", "after", "copied to"),
+        [(*m.place, joined(m.before), joined(m.after), joined(m.adding) or None) for m in moves],
+    )
+
+
+async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
+    """`3 partitions: 2 replicas are copied (1.5 MiB), 2 are deleted`."""
+    copied = sum(len(move.adding) for move in moves)
+    deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
+    size_bytes = sum(each.total_bytes for each in await move_progress(survey.aside(), moves))
+    return (
+        f"{counted(len(moves), 'partition')}: {counted(copied, 'replica')} to copy "
+        f"({size_text(size_bytes)}), {deleted:,} to delete"
+    )
+
+
+async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -> None:
+    """Throttle the moves if that is asked for, and start them. Raises ClientError."""
+    if throttle is None:
+        await start_moves(survey, moves)
+        return
+    try:
+        await set_throttle(survey, moves, throttle)
+        await start_moves(survey, moves)
+    except ClientError:
+        await remove_throttles(survey, moves)
+        raise
+
+
+async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
+    """Wait for the moves, with progress on a terminal. Returns those that wait for a broker."""
+    is_shown = sys.stderr.isatty()
+
+    async def show(left: list[Move]) -> None:
+        if is_shown:
+            progress = await move_progress(survey.aside(), left) if left else []
+            missing = sum(each.total_bytes - each.copied_bytes for each in progress)
+            done = f"{len(moves) - len(left):,} of {counted(len(moves), 'partition')} moved"
+            sys.stderr.write(f"\r{done}, {size_text(missing)} to go\x1b[K")
+            sys.stderr.flush()
+
+    left = list(moves)
+    try:
+        left = await await_moves(survey, [move.place for move in moves], show)
+    finally:
+        if is_shown:
+            sys.stderr.write("\n")
+        if left:
+            tell(
+                "The moves go on: `minikafka partitions moves --wait` waits for them and removes "
+                "their throttle, `minikafka partitions cancel` takes them back."
+            )
+    return left

@@ -1,0 +1,87 @@
+"""`minikafka topics delete-records`: up to an offset, up to a time, or as a file says."""
+
+from __future__ import annotations
+
+import re
+from argparse import Namespace
+from collections.abc import Mapping
+from typing import Final
+
+from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.exits import ToolError, UsageError
+from minikafka.cli.notation.partition_files import read_offsets
+from minikafka.cli.notation.times import time_ms
+from minikafka.cli.terminal.output import print_rows
+from minikafka.cli.terminal.question import confirm, is_agreed, is_somebody_there
+from minikafka.cli.text import counted, some_of
+from minikafka.operations import Survey, offsets_at
+from minikafka.operations.topics import first_offsets_from, leaders_of, partition_name
+from minikafka_client import EARLIEST, LATEST, TopicPartition
+
+_ALL_RECORDS: Final = -1
+"""As the offset before which records are deleted."""
+_COLUMNS: Final = {"topic": "topic", "partition": "partition", "start offset": "startOffset"}
+
+Offsets = Mapping[TopicPartition, int]
+
+
+async def delete_records(survey: Survey, options: Namespace) -> None:
+    """Delete in every partition whose leader answers, and print where each begins now."""
+    before = await _offsets(survey, options)
+
+    async def delete(place: TopicPartition, timeout_ms: float) -> int:
+        starts = await survey.admin.delete_records({place: before[place]}, timeout_ms=timeout_ms)
+        return starts[place]
+
+    starts = await survey.each(await leaders_of(survey, before), partition_name, delete)
+    print_rows(_COLUMNS, [(*place, start) for place, start in starts.items()], as_json=options.json)
+
+
+async def _offsets(survey: Survey, options: Namespace) -> Offsets:
+    """Before which offsets records shall go, once whoever must be asked has agreed."""
+    if options.from_file is not None:
+        if (options.topic, options.partition, options.before) != (None, None, None):
+            raise UsageError("--from-file names the partitions and their offsets itself")
+        return await _confirmed(survey, read_offsets(options.from_file), yes=options.yes)
+    if options.topic is None:
+        raise UsageError("which TOPIC? (or --from-file)")
+    suffix = "" if options.partition is None else f":{options.partition}"
+    places = await places_named(survey, [options.topic + suffix])
+    if options.before is None:
+        everything = dict.fromkeys(places, _ALL_RECORDS)
+        if not options.yes and is_somebody_there() and not await _may_empty(survey, everything):
+            raise ToolError("nothing was deleted")
+        return everything
+    if re.fullmatch(r"[-+]?\d+", options.before):
+        return dict.fromkeys(places, int(options.before))
+    before_ms = time_ms(options.before.removeprefix("@"), "--before")
+    found = await first_offsets_from(survey, places, before_ms)
+    return await _confirmed(survey, found, yes=options.yes)
+
+
+async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
+    """Those of the partitions of which it could be told what they lose."""
+    counts = await _counts(survey, before)
+    if losing := [f"{partition_name(place)} ({n:,})" for place, n in counts.items() if n]:
+        total = counted(sum(counts.values()), "record")
+        await confirm(f"This deletes about {total}: {some_of(losing)}.", yes=yes)
+    return {place: before[place] for place in counts}
+
+
+async def _may_empty(survey: Survey, everything: Offsets) -> bool:
+    count = sum((await _counts(survey, everything)).values())
+    (topic, partition), *others = everything
+    which = f"{len(everything)} partitions" if others else f"partition {partition}"
+    return await is_agreed(
+        f"This deletes every record in {which} of {topic}, about {count:,}. Go on?"
+    )
+
+
+async def _counts(survey: Survey, before: Offsets) -> dict[TopicPartition, int]:
+    """How many offsets each partition would lose; none for one beyond its end, which is refused."""
+    starts = await offsets_at(survey, before, EARLIEST)
+    counts = {}
+    for place, end in (await offsets_at(survey, starts, LATEST)).items():
+        offset = end.offset if before[place] == _ALL_RECORDS else before[place]
+        counts[place] = max(0, offset - starts[place].offset) if offset <= end.offset else 0
+    return counts

@@ -1,0 +1,146 @@
+"""Files that say something of each of some partitions, in the forms of Kafka's tools and rpk.
+
+| what | form |
+|---|---|
+| replicas | `{"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}` |
+| offsets | the same with `"offset": 5`; or lines of `[group,]topic,partition,offset` |
+
+Commas may be semicolons, tabs or blanks. A file that is wrong anywhere is refused as a whole.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final, TypeVar
+
+from minikafka.broker.configuration_files import read_text
+from minikafka.cli.exits import ToolError
+from minikafka.cli.text import some_of
+from minikafka.settings.text_file import TextFileError, decode_text
+from minikafka_client import TopicPartition
+
+T = TypeVar("T")
+_Entry = tuple[str, Any, Any, Any]
+"""Where it stands in the file, topic, partition, value."""
+
+_COLUMNS: Final = ["group", "topic", "partition", "offset"]
+
+
+def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
+    """A plan of `kafka-reassign-partitions`; `-` is stdin. ToolError, OSError."""
+    return _read(path, lambda text: _json_entries(text, "replicas"), _replicas)
+
+
+def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, int]:
+    """Offsets as JSON or lines, of which those of other groups are left out. ToolError, OSError."""
+
+    def entries(text: str) -> Iterable[_Entry]:
+        is_json = text.lstrip().startswith(("{", "["))
+        return _json_entries(text, "offset") if is_json else _line_entries(text, group)
+
+    return _read(path, entries, lambda value: _whole("offset", value, -1 if group is None else 0))
+
+
+def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> dict[str, Any]:
+    """What the two functions above read, as JSON."""
+    return {
+        "version": 1,
+        "partitions": [
+            {"topic": topic, "partition": partition, name: value}
+            for (topic, partition), value in values.items()
+        ],
+    }
+
+
+def _read(
+    path: str, entries_of: Callable[[str], Iterable[_Entry]], parse: Callable[[Any], T]
+) -> dict[TopicPartition, T]:
+    try:
+        text = decode_text(sys.stdin.buffer.read()) if path == "-" else read_text(path)
+    except TextFileError as error:
+        raise ToolError(str(error)) from None
+    try:
+        entries = list(entries_of(text))
+    except (ValueError, csv.Error) as error:
+        raise ToolError(f"{path}: {error}") from None
+    found: dict[TopicPartition, T] = {}
+    for where, topic, partition, raw in entries:
+        try:
+            if not isinstance(topic, str) or not topic.strip():
+                raise ValueError("the topic is missing")
+            place, value = TopicPartition(topic.strip(), _whole("partition", partition)), parse(raw)
+            if found.setdefault(place, value) != value:
+                raise ValueError(f"{topic}-{partition} stands here twice, with {found[place]} too")
+        except ValueError as error:
+            raise ToolError(f"{path}: {where}: {error}") from None
+    return found
+
+
+def _json_entries(text: str, name: str) -> Iterator[_Entry]:
+    document = json.loads(text)
+    listed = document.get("partitions") if isinstance(document, dict) else None
+    if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
+        raise ValueError(f'is not {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}')
+    if str(document.get("version", 1)) != "1":
+        raise ValueError(f"has version {document['version']}, not 1")
+    for number, each in enumerate(listed, 1):
+        directories = each.get("log_dirs") or []
+        if not isinstance(directories, list) or any(path != "any" for path in directories):
+            raise ValueError(f'entry {number}: log_dirs must be "any": only brokers are chosen')
+        yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
+
+
+def _line_entries(text: str, group: str | None) -> list[_Entry]:
+    rows = _rows(text)
+    titles = _COLUMNS[-4 if rows and len(rows[0][1]) == 4 else -3 :]
+    if rows and set(_COLUMNS[1:]) <= set(header := [cell.lower() for cell in rows[0][1]]):
+        titles, rows = header, rows[1:]
+    entries, groups = [], set()
+    for number, cells in rows:
+        if len(cells) != len(titles):
+            raise ValueError(f"line {number} is not {','.join(titles)}")
+        row = dict(zip(titles, cells, strict=True))
+        groups.add(owner := row.get("group", group))
+        if owner == group:
+            entries.append((f"line {number}", row["topic"], row["partition"], row["offset"]))
+    if groups and not entries:
+        others = some_of(sorted(map(str, groups)), 5)
+        raise ValueError(f"has offsets of {others} only; without the group's column it fits any")
+    return entries
+
+
+def _rows(text: str) -> list[tuple[int, list[str]]]:
+    """The lines that say something, with their numbers."""
+    # What stands before an offset parts the cells; a group's name may hold any of them.
+    before_offset = re.search(r'([,;\t])[ "]*-?[0-9][^,;\t]*?[,;\t ]*([\r\n]|$)', text)
+    delimiter = " " if before_offset is None else before_offset[1]
+    reader = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
+    rows = []
+    for cells in reader:
+        row = [cell.strip() for cell in cells]
+        while row and not row[-1]:
+            row.pop()
+        if row and not (row[0].startswith("#") and len(row) != len(_COLUMNS)):
+            rows.append((reader.line_num, row))
+    return rows
+
+
+def _whole(name: str, value: Any, at_least: int = 0) -> int:
+    """Not `1.23E+11` or `1,234`, which is what a spreadsheet has left of a number."""
+    if not re.fullmatch(r"-?[0-9]{1,18}", str(value)) or int(value) < at_least:
+        raise ValueError(f"the {name} is {value!r}, not a whole number from {at_least} on")
+    return int(value)
+
+
+def _replicas(value: Any) -> list[int]:
+    if not isinstance(value, list) or not value:
+        raise ValueError("replicas must be a list of broker ids")
+    replicas = [_whole("broker", each) for each in value]
+    if len(set(replicas)) < len(replicas):
+        raise ValueError(f"replicas {replicas} name a broker twice")
+    return replicas

@@ -1,0 +1,23 @@
+"""Names that others have chosen, as text that a terminal shows and does not obey."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+
+def printable(text: str) -> str:
+    r"""With `\n`, `\x1b` or `\u202e` for line ends, escapes and whatever else is not shown."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def some_of(names: Sequence[str], at_most: int = 50) -> str:
+    """`a, b, c and 7 more`."""
+    more = f" and {len(names) - at_most:,} more" if len(names) > at_most else ""
+    return ", ".join(names[:at_most]) + more
+
+
+def counted(count: int, noun: str) -> str:
+    """`1 topic`, `1,200 topics`."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"

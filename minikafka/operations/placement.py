@@ -1,0 +1,177 @@
+"""Where replicas shall be, with as little copying as will do. No I/O and no randomness (ADR 43)."""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import permutations
+from typing import NamedTuple
+
+from minikafka.operations.errors import OperationError
+from minikafka.operations.topics import partition_name
+from minikafka_client import TopicPartition
+
+
+class Placed(NamedTuple):
+    """A partition's replicas, the preferred leader first, and how many it shall have."""
+
+    replicas: Sequence[int]
+    in_sync: Collection[int]
+    replication_factor: int
+
+
+def place_replicas(
+    partitions: Mapping[TopicPartition, Placed],
+    racks: Mapping[int, str | None],
+    *,
+    resting: Collection[int] = (),
+    other_replicas: Mapping[int, int] | None = None,
+    balance: bool = False,
+) -> dict[TopicPartition, list[int]]:
+    """The new replicas of each partition. OperationError if there are too few brokers.
+
+    `racks` has the brokers that may hold replicas; those of them that are `resting` keep theirs and
+    get no more. New replicas go to a rack that the partition lacks, and there to the broker with
+    the fewest of these partitions, then of `other_replicas`. With `balance`, replicas that could
+    stay move too, until each partition has all the racks that it can have and no broker has two
+    replicas more than another that could take one.
+    """
+    layout = _Layout(partitions, racks, resting, other_replicas or {})
+    for place in partitions:
+        layout.shrink(place, spread=balance)
+    for place in partitions:
+        layout.grow(place)
+    if balance:
+        layout.balance_replicas()
+    replicas = layout.replicas
+    changed = [p for p, was in partitions.items() if balance or replicas[p] != list(was.replicas)]
+    layout.balance_leaders(changed)
+    return replicas
+
+
+class _Layout:
+    """Owns the replicas as they are planned so far, and their count on each broker."""
+
+    def __init__(
+        self,
+        partitions: Mapping[TopicPartition, Placed],
+        racks: Mapping[int, str | None],
+        resting: Collection[int],
+        other_replicas: Mapping[int, int],
+    ) -> None:
+        self._partitions = partitions
+        # A broker without a rack is a rack of its own.
+        self._racks = {broker: broker if rack is None else rack for broker, rack in racks.items()}
+        self._takers = sorted(racks.keys() - set(resting))
+        self._other = other_replicas
+        self.replicas = {
+            place: [broker for broker in was.replicas if broker in racks]
+            for place, was in partitions.items()
+        }
+        self._counts = Counter(broker for each in self.replicas.values() for broker in each)
+
+    def shrink(self, place: TopicPartition, *, spread: bool) -> None:
+        """Drop replicas beyond the factor; with `spread` also those that crowd a rack."""
+        replicas, was = self.replicas[place], self._partitions[place]
+        rack_count = min(was.replication_factor, len({self._racks[b] for b in self._takers}))
+
+        def need(broker: int) -> tuple[bool, bool, int, bool]:
+            is_alone = self._neighbours(replicas, broker) == 1
+            return broker in was.in_sync, is_alone, -self._counts[broker], broker == replicas[0]
+
+        while len(replicas) > was.replication_factor:
+            self._drop(replicas, min(replicas, key=need))
+        may_share = was.replication_factor - rack_count
+        while spread and len(replicas) - self._rack_count(replicas) > may_share:
+            crowded = [broker for broker in replicas if self._neighbours(replicas, broker) > 1]
+            self._drop(replicas, min(crowded, key=need))
+
+    def grow(self, place: TopicPartition) -> None:
+        """Add replicas up to the factor."""
+        replicas, factor = self.replicas[place], self._partitions[place].replication_factor
+        while len(replicas) < factor:
+            free = [broker for broker in self._takers if broker not in replicas]
+            if not free:
+                raise OperationError(
+                    f"{partition_name(place)} is to have {factor} replicas, "
+                    f"and only {len(replicas)} brokers can hold one"
+                )
+            chosen = min(free, key=lambda b: (self._neighbours(replicas, b), *self._load(b)))
+            replicas.append(chosen)
+            self._counts[chosen] += 1
+
+    def balance_replicas(self) -> None:
+        """Move single replicas from the fullest broker to the emptiest that can take one."""
+        sizes = Counter(place.topic for place in self.replicas)
+
+        def turn(place: TopicPartition, broker: int) -> tuple[bool, float]:
+            """First what is copied anyway, then the same share of every topic."""
+            return broker in self._partitions[place].replicas, place.partition / sizes[place.topic]
+
+        held = {
+            broker: deque(
+                sorted(
+                    (place for place, each in self.replicas.items() if broker in each),
+                    key=lambda place: turn(place, broker),
+                )
+            )
+            for broker in self._takers
+        }
+        barred: set[tuple[int, int]] = set()
+        while pairs := [
+            (source, target)
+            for source, target in permutations(self._takers, 2)
+            if self._counts[source] - self._counts[target] > 1 and (source, target) not in barred
+        ]:
+            source, target = max(pairs, key=lambda p: self._counts[p[0]] - self._counts[p[1]])
+            place = self._take_movable(held[source], source, target)
+            if place is None:
+                barred.add((source, target))
+                continue
+            replicas = self.replicas[place]
+            replicas[replicas.index(source)] = target
+            held[target].appendleft(place)
+            self._counts.update({source: -1, target: 1})
+
+    def balance_leaders(self, places: Sequence[TopicPartition]) -> None:
+        """Reorder these partitions' replicas, which copies nothing, to spread the leaderships."""
+        leads = Counter(replicas[0] for replicas in self.replicas.values())
+        is_changing = True
+        while is_changing:
+            is_changing = False
+            for place in places:
+                replicas = self.replicas[place]
+                able = [broker for broker in replicas if broker in self._takers]
+                chosen = min(able, key=leads.__getitem__, default=replicas[0])
+                if leads[replicas[0]] - leads[chosen] > 1:
+                    leads.update({replicas[0]: -1, chosen: 1})
+                    replicas.remove(chosen)
+                    replicas.insert(0, chosen)
+                    is_changing = True
+
+    def _take_movable(
+        self, held: deque[TopicPartition], source: int, target: int
+    ) -> TopicPartition | None:
+        """Take out the first partition that can go to `target` without losing a rack."""
+        for _ in range(len(held)):
+            place = held.popleft()
+            replicas = self.replicas[place]
+            moved = [target if broker == source else broker for broker in replicas]
+            if target not in replicas and self._rack_count(moved) >= self._rack_count(replicas):
+                return place
+            held.append(place)
+        return None
+
+    def _drop(self, replicas: list[int], broker: int) -> None:
+        replicas.remove(broker)
+        self._counts[broker] -= 1
+
+    def _load(self, broker: int) -> tuple[int, int]:
+        return self._counts[broker], self._other.get(broker, 0)
+
+    def _neighbours(self, replicas: Iterable[int], broker: int) -> int:
+        """How many of the replicas are in this broker's rack."""
+        return sum(self._racks[each] == self._racks[broker] for each in replicas)
+
+    def _rack_count(self, replicas: Iterable[int]) -> int:
+        return len({self._racks[broker] for broker in replicas})

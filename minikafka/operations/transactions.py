@@ -1,0 +1,100 @@
+"""Transactions as their coordinators know them, and those that hang (KIP-664).
+
+A transaction hangs in a partition when it is open there and its coordinator knows nothing of it: it
+blocks readers with `read_committed` for ever, and keeps the log from being compacted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from minikafka.operations.coordinators import TRANSACTIONS_TOPIC, ask_coordinators
+from minikafka.operations.survey import Survey
+from minikafka.operations.topics import leaders_of, partition_name
+from minikafka_client import (
+    BrokerError,
+    ErrorCode,
+    ProducerDescription,
+    TopicPartition,
+    TransactionDescription,
+    TransactionListing,
+)
+
+
+async def list_transactions(
+    survey: Survey,
+    *,
+    states: Sequence[str] = (),
+    producer_ids: Sequence[int] = (),
+    running_longer_than_ms: int | None = None,
+    id_pattern: str | None = None,
+) -> list[TransactionListing]:
+    """As `Admin.list_transactions`, of the coordinators that answer."""
+
+    async def ask(broker_id: int, timeout_ms: float) -> list[TransactionListing]:
+        return await survey.admin.list_transactions(
+            states=states,
+            producer_ids=producer_ids,
+            running_longer_than_ms=running_longer_than_ms,
+            id_pattern=id_pattern,
+            node_id=broker_id,
+            timeout_ms=timeout_ms,
+        )
+
+    return sorted(await ask_coordinators(survey, TRANSACTIONS_TOPIC, "transactions", ask))
+
+
+async def describe_transactions(
+    survey: Survey, ids: Iterable[str], *, if_exists: bool = False
+) -> list[TransactionDescription]:
+    """Those whose coordinators answer; with `if_exists` one that is not there is no gap."""
+
+    async def ask(transactional_id: str, timeout_ms: float) -> TransactionDescription | None:
+        try:
+            return await survey.admin.describe_transaction(transactional_id, timeout_ms=timeout_ms)
+        except BrokerError as error:
+            if if_exists and error.code is ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
+                return None
+            raise
+
+    found = await survey.each(ids, "transactional id {}".format, ask)
+    return [each for each in found.values() if each is not None]
+
+
+async def find_hanging(
+    survey: Survey, places: Iterable[TopicPartition], silent_since_ms: int
+) -> list[tuple[TopicPartition, ProducerDescription]]:
+    """The producers whose transactions hang, with no record since that time. Raises ClientError.
+
+    While a coordinator is missing, an open transaction may be one of its own, which must not be
+    aborted: then each suspect is a gap.
+    """
+    producers = await survey.each(
+        await leaders_of(survey, places),
+        partition_name,
+        lambda place, ms: survey.admin.describe_producers(place, timeout_ms=ms),
+    )
+    suspects = [
+        (place, producer)
+        for place, of_partition in producers.items()
+        for producer in of_partition
+        if producer.transaction_start_offset >= 0 and producer.last_timestamp_ms < silent_since_ms
+    ]
+    if not suspects:
+        return []
+    look = survey.aside()
+    listed = await list_transactions(
+        look, producer_ids=sorted({p.producer_id for _, p in suspects})
+    )
+    ids = [each.transactional_id for each in listed]
+    known = {
+        (place, each.producer_id)
+        for each in await describe_transactions(look, ids, if_exists=True)
+        for place in each.partitions
+    }
+    unknown = [(place, each) for place, each in suspects if (place, each.producer_id) not in known]
+    if not look.gaps:
+        return unknown
+    for place, _ in unknown:
+        survey.miss(partition_name(place), f"an open transaction is in doubt ({look.gaps[0]})")
+    return []

@@ -1,0 +1,96 @@
+"""Who votes in the metadata quorum (KIP-853), by node id: the quorum knows the directory ids."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+from uuid import UUID
+
+from minikafka.operations.errors import OperationError
+from minikafka.operations.health import lagging_voters
+from minikafka.operations.survey import Survey
+from minikafka_client import QuorumDescription, QuorumReplica
+
+_KRAFT_VERSION: Final = "kraft.version"
+
+
+async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[str, int]]) -> UUID:
+    """Let a running controller vote; returns its directory id. OperationError, ClientError.
+
+    `listeners` has host and port of its controller listeners, by their names.
+    """
+    quorum = await _dynamic_quorum(survey)
+    if _newest(quorum.voters, node_id) is not None:
+        raise OperationError(
+            f"node {node_id} is a voter already; if it has a new disk, remove it first"
+        )
+
+    async def is_following() -> bool:
+        nonlocal quorum
+        quorum = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        return _newest(quorum.observers, node_id) is not None
+
+    await survey.until(is_following)
+    observer = _newest(quorum.observers, node_id)
+    if observer is None:
+        raise OperationError(
+            f"node {node_id} does not follow the quorum: start it as a controller, with the "
+            "cluster's id and controller.quorum.bootstrap.servers"
+        )
+    await survey.admin.add_raft_voter(
+        node_id, observer.directory_id, listeners, timeout_ms=3 * survey.timeout_ms
+    )
+    return observer.directory_id
+
+
+async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplica, list[int]]:
+    """The voter, and the ids of those that stay. OperationError, ClientError.
+
+    The new set decides from the moment that it is written, so a majority of it must be up:
+    else the quorum would stand still, and could not even take the removal back.
+    """
+    quorum = await _dynamic_quorum(survey)
+    voter = _newest(quorum.voters, node_id)
+    staying = sorted(each.replica_id for each in quorum.voters if each.replica_id != node_id)
+    if voter is None:
+        raise OperationError(f"node {node_id} is no voter; voters are {_listed(staying)}")
+    if not staying:
+        raise OperationError(f"node {node_id} is the only voter")
+    behind: list[int] = []
+
+    async def has_majority() -> bool:
+        # Only who fetches after this look began is alive; one that has just died looks well.
+        now = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        began_ms = max(each.last_fetch_ms for each in quorum.voters)
+        alive = {each.replica_id for each in now.voters if each.last_fetch_ms >= began_ms}
+        well = (alive | {now.leader_id}) - set(lagging_voters(now))
+        behind[:] = [each for each in staying if each not in well]
+        return 2 * len(behind) < len(staying)
+
+    if not await survey.until(has_majority):
+        raise OperationError(
+            f"voters {_listed(staying)} would have no majority while {_listed(behind)} "
+            "is down or behind"
+        )
+    return voter, staying
+
+
+async def _dynamic_quorum(survey: Survey) -> QuorumDescription:
+    admin = survey.admin
+    quorum = await admin.describe_quorum(timeout_ms=survey.timeout_ms)
+    if all(voter.directory_id == UUID(int=0) for voter in quorum.voters):
+        raise OperationError(
+            f"the voters are fixed by controller.quorum.voters until the feature {_KRAFT_VERSION} "
+            "is upgraded to 1"
+        )
+    return quorum
+
+
+def _newest(replicas: list[QuorumReplica], node_id: int) -> QuorumReplica | None:
+    """A node whose disk was replaced is listed with its former directory too, for some minutes."""
+    found = [each for each in replicas if each.replica_id == node_id]
+    return max(found, key=lambda each: each.last_fetch_ms, default=None)
+
+
+def _listed(node_ids: list[int]) -> str:
+    return ", ".join(map(str, node_ids))

@@ -1,0 +1,91 @@
+"""The `minikafka` command, called in the test's own process: a process costs ten times as much."""
+
+import json
+import os
+import pty
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple, TextIO
+
+from harness.broker import PROJECT
+from minikafka.cli.main import main
+
+PATIENT = ("-X", "default.api.timeout.ms=60000")
+"""On an overloaded machine a healthy broker may take longer than the commands wait by default."""
+
+
+class Done(NamedTuple):
+    code: int
+    out: str
+    err: str
+
+
+class Commands:
+    """Commands for one cluster. `options` are given to all but `produce`."""
+
+    def __init__(self, bootstrap: str, options: tuple[str, ...] = PATIENT) -> None:
+        self.bootstrap = bootstrap
+        self.options = options
+
+    def run(self, *words: object, stdin: bytes = b"", code: int | None = 0) -> Done:
+        """Run as a script does. The exit code must be `code`, unless that is None."""
+        with _file(stdin) as source, _file() as out, _file() as err:
+            with _streams(source, out, err):
+                ended = main(self._words(words))
+            done = Done(ended, _content(out), _content(err))
+        assert code in (None, done.code), (words, done)
+        return done
+
+    def json(self, *words: object, code: int | None = 0) -> Any:
+        return json.loads(self.run(*words, "--json", code=code).out)
+
+    def answering(self, answer: str, *words: object) -> Done:
+        """Run on a terminal, where `answer` has been typed; `err` is what the terminal shows."""
+        ours, theirs = pty.openpty()
+        os.write(ours, f"{answer}\n".encode())
+        with os.fdopen(theirs) as source, os.fdopen(os.dup(theirs), "w") as err, _file() as out:
+            with _streams(source, out, err):
+                ended = main(self._words(words))
+            err.write("\0")
+            err.flush()
+            shown = b""
+            while not shown.endswith(b"\0"):
+                shown += os.read(ours, 4096)
+            printed = _content(out)
+        os.close(ours)
+        return Done(ended, printed, shown[:-1].decode())
+
+    def in_a_process(self, *words: object) -> str:
+        """What it prints; for a thread beside a running loop, where signals cannot be handled."""
+        command = [sys.executable, "-m", "minikafka", *self._words(words)]
+        return subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True, cwd=PROJECT)
+
+    def _words(self, words: tuple[object, ...]) -> list[str]:
+        options = () if words[0] == "produce" else self.options
+        return [*map(str, words), "-b", self.bootstrap, *options]
+
+
+@contextmanager
+def _file(content: bytes = b"") -> Iterator[TextIO]:
+    with tempfile.TemporaryFile("w+", encoding="utf-8", errors="surrogateescape") as file:
+        os.pwrite(file.fileno(), content, 0)
+        yield file
+
+
+def _content(file: TextIO) -> str:
+    file.flush()
+    size = os.fstat(file.fileno()).st_size
+    return os.pread(file.fileno(), size, 0).decode("utf-8", "surrogateescape")
+
+
+@contextmanager
+def _streams(*streams: TextIO) -> Iterator[None]:
+    former = sys.stdin, sys.stdout, sys.stderr
+    sys.stdin, sys.stdout, sys.stderr = streams
+    try:
+        yield
+    finally:
+        sys.stdin, sys.stdout, sys.stderr = former

@@ -1,0 +1,60 @@
+"""Offsets and plans in files, as Kafka's tools, rpk, editors and spreadsheets leave them."""
+
+from pathlib import Path
+
+import pytest
+
+from minikafka.cli.exits import ToolError
+from minikafka.cli.notation.partition_files import read_offsets, read_replicas
+
+OFFSETS = {("orders", 0): 7, ("orders", 1): 12345678901}
+
+
+def saved(folder: Path, content: str | bytes) -> str:
+    path = folder / "file"
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+    return str(path)
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "orders,0,7\norders,1,12345678901\n\n",
+        "orders 0 7\norders   1 12345678901",
+        "\ufeffTopic;Partition;Offset\r\norders;0;7\r\n;;\r\norders;1;12345678901\r\n",
+        "orders\t0\t7\rorders\t1\t12345678901\r",
+        'offset,topic,partition\n7, "orders", 0,\n"12345678901","orders","1"\n',
+        "# saved today\norders,0,7\norders,1,12345678901\n".encode("utf-16"),
+        '"a;1, b",orders,0,7\nother,orders,0,9\n"a;1, b",orders,1,12345678901\n',
+        '{"partitions": [{"topic": "orders", "partition": 0, "offset": 7},'
+        '{"topic": "orders", "partition": 1, "offset": 12345678901}], "version": 1}',
+    ],
+)
+def test_offsets(tmp_path: Path, content: str | bytes) -> None:
+    assert read_offsets(saved(tmp_path, content), "a;1, b") == OFFSETS
+
+
+@pytest.mark.parametrize(
+    ("content", "complaint"),
+    [
+        ("orders,0,7\norders,1,1.23457E+10\n", "line 2: the offset is '1.23457E\\+10'"),
+        ("orders,0,7\norders,1,12,345\n", "line 2 is not topic,partition,offset"),
+        ("orders,0,7\norders,0,8\n", "line 2: orders-0 stands here twice"),
+        ("orders,0,-1\n", "not a whole number from 0 on"),
+        ("other,orders,0,7\n", "has offsets of other only"),
+        ('{"partitions": [{"topic": "orders", "partition": true, "offset": 1}]}', "entry 1"),
+        ('{"partitions": ', "line 1 column"),
+        ("[]", "is not"),
+    ],
+)
+def test_what_could_be_misread_is_refused(tmp_path: Path, content: str, complaint: str) -> None:
+    with pytest.raises(ToolError, match=complaint):
+        read_offsets(saved(tmp_path, content), "billing")
+
+
+def test_a_plan_of_kafkas_tool(tmp_path: Path) -> None:
+    entry = '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s,"log_dirs":%s}]}'
+    assert read_replicas(saved(tmp_path, entry % ("[2,1]", '["any","any"]'))) == {("t", 0): [2, 1]}
+    for replicas, directories in (("[1,1]", "[]"), ("[]", "[]"), ("[1]", '["/disk2"]')):
+        with pytest.raises(ToolError, match="entry 1"):
+            read_replicas(saved(tmp_path, entry % (replicas, directories)))

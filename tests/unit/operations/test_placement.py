@@ -1,0 +1,95 @@
+"""Plans for replicas: what must hold of every one, and that they copy no more than they must."""
+
+from collections import Counter
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from minikafka.operations import OperationError
+from minikafka.operations.placement import Placed, place_replicas
+from minikafka_client import TopicPartition
+
+Lists = list[list[int]]
+
+
+def planned(
+    before: Lists, racks: dict[int, str | None], factor: int | None = None, **options: object
+) -> Lists:
+    partitions = {
+        TopicPartition("t", number): Placed(replicas, replicas, factor or len(replicas))
+        for number, replicas in enumerate(before)
+    }
+    return list(place_replicas(partitions, racks, **options).values())
+
+
+def copies(before: Lists, after: Lists) -> int:
+    return sum(len(set(new) - set(old)) for old, new in zip(before, after, strict=True))
+
+
+def counts(replicas: Lists) -> Counter[int]:
+    return Counter(broker for each in replicas for broker in each)
+
+
+def around(brokers: int, factor: int, partitions: int) -> Lists:
+    return [[(number + n) % brokers + 1 for n in range(factor)] for number in range(partitions)]
+
+
+def test_what_is_even_stays() -> None:
+    assert planned(around(3, 2, 6), dict.fromkeys((1, 2, 3)), balance=True) == around(3, 2, 6)
+
+
+def test_a_new_broker_gets_its_share_and_nothing_else_moves() -> None:
+    before = around(3, 3, 12)
+    after = planned(before, dict.fromkeys((1, 2, 3, 4)), balance=True)
+    assert copies(before, after) == 9
+    assert set(counts(after).values()) == {9}
+    assert set(Counter(each[0] for each in after).values()) == {3}
+
+
+def test_from_one_node_to_three_spreads_the_leaders_too() -> None:
+    after = planned([[1]] * 6, dict.fromkeys((1, 2, 3)), 3)
+    assert [sorted(each) for each in after] == [[1, 2, 3]] * 6
+    assert Counter(each[0] for each in after) == {1: 2, 2: 2, 3: 2}
+
+
+def test_a_leaving_broker_is_replaced_within_its_rack() -> None:
+    racks = {1: "a", 2: "a", 3: "b", 5: "b"}
+    after = planned([[1, 4], [4, 1], [3, 2], [5, 1]], racks)
+    assert [{racks[broker] for broker in each} for each in after] == [{"a", "b"}] * 4
+    assert after[2:] == [[3, 2], [5, 1]]
+
+
+def test_fewer_replicas_are_those_in_sync() -> None:
+    partitions = {TopicPartition("t", 0): Placed([1, 2, 3], [3], 1)}
+    assert list(place_replicas(partitions, dict.fromkeys((1, 2, 3))).values()) == [[3]]
+
+
+def test_a_broker_that_is_down_keeps_its_replicas_and_gets_none() -> None:
+    after = planned([[1], [3], [1]], dict.fromkeys((1, 2, 3)), 2, resting=[3], balance=True)
+    assert [3 in each for each in after] == [False, True, False]
+    with pytest.raises(OperationError, match="t-0 is to have 3 replicas"):
+        planned([[1]], dict.fromkeys((1, 2, 3)), 3, resting=[3])
+
+
+@given(
+    before=st.lists(st.lists(st.integers(1, 7), min_size=1, max_size=4, unique=True), max_size=12),
+    racks=st.dictionaries(st.integers(1, 6), st.sampled_from([None, "a", "b"]), min_size=3),
+    factor=st.integers(1, 3),
+    balance=st.booleans(),
+)
+def test_every_plan(
+    before: Lists, racks: dict[int, str | None], factor: int, balance: bool
+) -> None:
+    after = planned(before, racks, factor, balance=balance)
+    assert all(len(set(each)) == len(each) == factor and set(each) <= set(racks) for each in after)
+    if not balance:
+        needed = sum(max(0, factor - len(set(each) & set(racks))) for each in before)
+        assert copies(before, after) == needed
+        return
+    rack_of = {broker: rack or broker for broker, rack in racks.items()}
+    possible = min(factor, len(set(rack_of.values())))
+    assert all(len({rack_of[broker] for broker in each}) == possible for each in after)
+    if not any(racks.values()):
+        loads = [counts(after)[broker] for broker in racks]
+        assert max(loads) - min(loads) <= 1
