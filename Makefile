@@ -84,7 +84,7 @@ setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafk
 tools: foreign  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
 
-metrics: $(VENV)/.test  ## a real Prometheus scrapes three nodes under load; about three minutes
+metrics: $(VENV)/.test  ## a real Prometheus scrapes three nodes under load; about two minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.metrics
 
 cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut off under load; as root for the cuts

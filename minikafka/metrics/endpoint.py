@@ -80,7 +80,7 @@ class MetricsEndpoint:
             write_process(out, self._settings, phase, self._started_s)
             if not phase.works_on_disk:
                 await self._server.in_node_loop(self._scraper.write(out))
-            await send(Response(HTTPStatus.OK, out.pieces(), CONTENT_TYPE))
+            await send(Response(HTTPStatus.OK, out.take_text(), CONTENT_TYPE))
         finally:
             self._scrape_count -= 1
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+_PIECE_BYTES: Final = 256 << 10
+"""One buffer of tens of megabytes takes 10 ms to move when it grows."""
 
 
 def label(name: str, value: str) -> str:
@@ -20,17 +22,20 @@ class Family:
     They are kept as text: objects for a million of them would keep the garbage collector busy.
     """
 
-    __slots__ = ("_name", "text")
+    __slots__ = ("_name", "pieces")
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self.text = bytearray()
+        self.pieces: list[bytearray] = []
 
     def add(self, value: float, labels: str = "") -> None:
         """One sample; a bool is 0 or 1."""
-        name = self._name
+        name, pieces = self._name, self.pieces
         line = f"{name}{{{labels}}} {+value}\n" if labels else f"{name} {+value}\n"
-        self.text += line.encode()
+        if pieces and len(pieces[-1]) < _PIECE_BYTES:
+            pieces[-1] += line.encode()
+        else:
+            pieces.append(bytearray(line.encode()))
 
 
 class Exposition:
@@ -51,10 +56,11 @@ class Exposition:
         head = f"# HELP {name} {meaning}\n# TYPE {name} {kind}\n"
         return self._families.setdefault(head, Family(name))
 
-    def pieces(self) -> list[bytes | bytearray]:
-        """The whole text."""
+    def take_text(self) -> list[bytes | bytearray]:
+        """The whole text in pieces, which are no longer kept here."""
         found: list[bytes | bytearray] = []
         for head, family in self._families.items():
-            if family.text:
-                found += head.encode(), family.text
+            if family.pieces:
+                found += head.encode(), *family.pieces
+                family.pieces.clear()
         return found

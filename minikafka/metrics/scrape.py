@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from minikafka.metrics.end_offsets import EndOffsets
+from minikafka.metrics.partition_offsets import EARLIEST, LATEST, PartitionOffsets
 from minikafka.metrics.series.cluster import ClusterSeries
 from minikafka.metrics.series.groups import GroupSeries
 from minikafka.metrics.series.process import LoopLoad, write_connections, write_descriptors
 from minikafka.metrics.series.quorum import QuorumSeries
 from minikafka.metrics.series.replicas import write_directories, write_replicas
 from minikafka.metrics.series.requests import RequestTimes
+from minikafka.metrics.series.share_groups import find_shared, write_backlog
 from minikafka.metrics.series.traffic import BrokerTraffic
 from minikafka.metrics.status import Phase
 from minikafka.runtime.slices import in_slices
@@ -72,14 +73,19 @@ class _BrokerScraper:
         self._services = services
         self.traffic = BrokerTraffic(services.replicas)
         self._groups = GroupSeries(services.groups)
-        self._end_offsets = EndOffsets(services)
+        self._starts = PartitionOffsets(services, EARLIEST)
+        self._ends = PartitionOffsets(services, LATEST)
 
     async def write(self, out: Exposition) -> None:
         await in_slices(write_replicas(out, self._services))
         await in_slices(self.traffic.write(out))
         await in_slices(self._groups.write_members(out))
         consumed: dict[str, set[int]] = {}
+        await in_slices(find_shared(self._services, consumed))
+        await in_slices(self._starts.ask(consumed))  # only the backlog needs them
         await in_slices(self._groups.find_consumed(consumed))
-        await in_slices(self._end_offsets.ask(consumed))
-        await self._end_offsets.answered()
-        await in_slices(self._groups.write_offsets(out, self._end_offsets))
+        await in_slices(self._ends.ask(consumed))
+        await self._starts.answered()
+        await self._ends.answered()
+        await in_slices(self._groups.write_offsets(out, self._ends))
+        await in_slices(write_backlog(out, self._services, self._starts, self._ends))

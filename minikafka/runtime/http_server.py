@@ -11,7 +11,7 @@ import asyncio
 import logging
 import socket
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeVar
@@ -32,10 +32,10 @@ _ACCEPT_RETRY_S: Final = 0.1
 
 
 class Response(NamedTuple):
-    """`body` is sent piece by piece."""
+    """`body` is emptied piece by piece as it is sent: freeing much at once would hold the node."""
 
     status: HTTPStatus
-    body: Sequence[bytes | bytearray]
+    body: list[bytes | bytearray]
     content_type: str = "text/plain; charset=utf-8"
 
 
@@ -136,8 +136,8 @@ class HttpServer:
 
         async def send(response: Response) -> None:
             await self._loop.sock_sendall(connection, _head_of(response))
-            for piece in () if words[:1] == ["HEAD"] else response.body:
-                await self._loop.sock_sendall(connection, piece)
+            while response.body and words[:1] != ["HEAD"]:
+                await self._loop.sock_sendall(connection, response.body.pop(0))
 
         if head is None:
             await send(text_response(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, "too long"))

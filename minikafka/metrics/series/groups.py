@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
-    from minikafka.metrics.end_offsets import EndOffsets
     from minikafka.metrics.exposition import Exposition
+    from minikafka.metrics.partition_offsets import PartitionOffsets
     from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 
     Committed = Mapping[int, OffsetCommitValue]
@@ -60,7 +60,7 @@ class GroupSeries:
             consumed.setdefault(topic, set()).update(committed)
             yield
 
-    def write_offsets(self, out: Exposition, ends: EndOffsets) -> Iterator[None]:
+    def write_offsets(self, out: Exposition, ends: PartitionOffsets) -> Iterator[None]:
         """Offsets and lag by partition, and by topic."""
         current = out.gauge("kafka_consumergroup_current_offset", "The committed offset.")
         lag = out.gauge("kafka_consumergroup_lag", "From there to the high watermark.")

@@ -1,4 +1,4 @@
-"""python -m long_runs.metrics: needs `prometheus` and `promtool`; about three minutes."""
+"""python -m long_runs.metrics: needs `prometheus` and `promtool`; about two minutes."""
 
 import shutil
 import subprocess

@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from minikafka.metrics.end_offsets import EndOffsetHistory
+from minikafka.metrics.partition_offsets import OffsetHistory
 from minikafka.metrics.recent import RecentGrowth
 
 
@@ -15,21 +15,21 @@ def test_a_rate_is_of_the_last_minute_however_often_it_is_read():
 
 
 def test_lag_in_time_counts_from_the_scrape_that_first_saw_the_record():
-    history = EndOffsetHistory(UUID(int=1))
+    history = OffsetHistory(UUID(int=1))
     for end_offset, now_ms in ((10, 1000), (10, 2000), (30, 3000)):
         history.add(end_offset, now_ms)
     assert [history.lag_ms(offset, 5000) for offset in (0, 9, 10, 30)] == [4000, 4000, 2000, 0]
 
 
 def test_a_log_that_was_cut_has_its_new_end():
-    history = EndOffsetHistory(UUID(int=1))
+    history = OffsetHistory(UUID(int=1))
     for end_offset in (10, 30, 50, 20):
         history.add(end_offset, end_offset)
     assert (history.lag(5), history.lag(25), history.lag_ms(25, 100)) == (15, 0, 0)
 
 
 def test_a_group_that_stands_for_long_keeps_its_time_and_none_is_overstated():
-    history = EndOffsetHistory(UUID(int=1))
+    history = OffsetHistory(UUID(int=1))
     for step in range(1, 1001):
         history.add(step, step)
     assert history.lag_ms(0, 1000) == 999

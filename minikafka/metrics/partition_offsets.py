@@ -1,4 +1,4 @@
-"""The end offsets that the lag of groups is measured against, and when each was first seen.
+"""The ends and starts of logs that lag is measured against, and when each was first seen.
 
 A group's coordinator is seldom the leader of its partitions. So a scrape asks the other brokers
 with ListOffsets, on the inter-broker listener. What they do not tell in time is unknown.
@@ -37,63 +37,72 @@ _PARTITIONS_PER_REQUEST: Final = 200
 """So many hold the other broker for a few milliseconds."""
 _MARKS_MAX: Final = 64
 _CONSUMER: Final = -1
-_LATEST: Final = -1
+LATEST: Final = -1
+EARLIEST: Final = -2
 
 
-class EndOffsetHistory:
-    """The ends of a partition at which scrapes have found it, each with the time of the first."""
+class OffsetHistory:
+    """Where scrapes have found the end (or start) of a log, each with the time of the first."""
 
-    __slots__ = ("_ends", "_seen_ms", "is_current", "topic_id")
+    __slots__ = ("_offsets", "_seen_ms", "is_current", "topic_id")
 
     def __init__(self, topic_id: UUID) -> None:
         self.topic_id = topic_id
         self.is_current = False
-        """Whether the last end is of this scrape."""
-        self._ends = array("q")
+        """Whether the last offset is of this scrape."""
+        self._offsets = array("q")
         self._seen_ms = array("q")
 
-    def add(self, end_offset: int, now_ms: int) -> None:
-        """The high watermark is here now. Older marks grow sparse."""
-        ends, seen_ms = self._ends, self._seen_ms
+    @property
+    def offset(self) -> int:
+        """Where it was found last."""
+        return self._offsets[-1]
+
+    def add(self, offset: int, now_ms: int) -> None:
+        """It is here now. Older marks grow sparse."""
+        offsets, seen_ms = self._offsets, self._seen_ms
         self.is_current = True
-        if ends and end_offset <= ends[-1]:
-            first = bisect_right(ends, end_offset - 1)  # below the last after an unclean election
-            ends[first] = end_offset
-            del ends[first + 1 :], seen_ms[first + 1 :]
+        if offsets and offset <= offsets[-1]:
+            first = bisect_right(offsets, offset - 1)  # below the last after an unclean election
+            offsets[first] = offset
+            del offsets[first + 1 :], seen_ms[first + 1 :]
             return
-        if len(ends) >= _MARKS_MAX:
-            del ends[1 : _MARKS_MAX // 2 : 2], seen_ms[1 : _MARKS_MAX // 2 : 2]
-        ends.append(end_offset)
+        if len(offsets) >= _MARKS_MAX:
+            del offsets[1 : _MARKS_MAX // 2 : 2], seen_ms[1 : _MARKS_MAX // 2 : 2]
+        offsets.append(offset)
         seen_ms.append(now_ms)
 
     def lag(self, offset: int) -> int:
         """Never negative: a commit may be newer than the end that was asked for."""
-        return max(0, self._ends[-1] - offset)
+        return max(0, self.offset - offset)
 
     def lag_ms(self, offset: int, now_ms: int) -> int:
         """For how long the record at `offset` is known to have waited."""
-        first = bisect_right(self._ends, offset)
-        return now_ms - self._seen_ms[first] if first < len(self._ends) else 0
+        first = bisect_right(self._offsets, offset)
+        return now_ms - self._seen_ms[first] if first < len(self._offsets) else 0
 
 
-class EndOffsets:
+class PartitionOffsets:
     """Owns the histories of the partitions that this broker's groups have offsets in."""
 
-    def __init__(self, services: BrokerServices) -> None:
+    def __init__(self, services: BrokerServices, timestamp: int) -> None:
+        """`timestamp` is LATEST for high watermarks, EARLIEST for log start offsets."""
         self._services = services
-        self._histories: dict[tuple[str, int], EndOffsetHistory] = {}
+        self._timestamp = timestamp
+        self._histories: dict[tuple[str, int], OffsetHistory] = {}
         self._unasked: dict[int, list[tuple[str, int]]] = {}
         """By leader, until it has answered all or failed."""
         self._answered = asyncio.Event()
+        self._deadline_s = 0.0
         self._was_denied = False
 
-    def get(self, topic: str, index: int) -> EndOffsetHistory | None:
-        """None if this scrape has not found the end."""
+    def get(self, topic: str, index: int) -> OffsetHistory | None:
+        """None if this scrape has not found the offset."""
         history = self._histories.get((topic, index))
         return history if history is not None and history.is_current else None
 
     def ask(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
-        """Begin to find the ends of these partitions, and forget all others."""
+        """Begin to find the offsets of these partitions, and forget all others."""
         services, before = self._services, self._histories
         self._histories, self._unasked = {}, {}
         histories, unasked = self._histories, self._unasked
@@ -105,31 +114,37 @@ class EndOffsets:
                     continue
                 history = before.get(key)
                 if history is None or history.topic_id != topic.topic_id:
-                    history = EndOffsetHistory(topic.topic_id)
+                    history = OffsetHistory(topic.topic_id)
                 histories[key], history.is_current = history, False
                 leader = topic.partitions[index].leader
                 if leader == services.node_id:
-                    if (own := services.replicas.find(name, topic.topic_id, index)) is not None:
-                        history.add(own.high_watermark, loop_time_ms())
+                    self._read_own(name, index, history)
                 elif leader >= 0:
                     unasked.setdefault(leader, []).append(key)
         self._answered.clear()
+        self._deadline_s = services.loop.time() + _ANSWER_TIMEOUT_S
         for leader in list(unasked):
             self._ask_next(unasked, leader)
             yield
+
+    def _read_own(self, topic: str, index: int, history: OffsetHistory) -> None:
+        own = self._services.replicas.find(topic, history.topic_id, index)
+        if own is not None:
+            offset = own.high_watermark if self._timestamp == LATEST else own.log.log_start_offset
+            history.add(offset, loop_time_ms())
 
     async def answered(self) -> None:
         """Wait for the other brokers, but not for long; later answers are ignored."""
         if self._unasked:
             with suppress(TimeoutError):
-                async with asyncio.timeout(_ANSWER_TIMEOUT_S):
+                async with asyncio.timeout_at(self._deadline_s):
                     await self._answered.wait()
         self._unasked = {}
 
     def _ask_next(self, unasked: dict[int, list[tuple[str, int]]], leader: int) -> None:
         topics: dict[str, list[ListOffsetsPartition]] = {}
         for name, index in unasked[leader][-_PARTITIONS_PER_REQUEST:]:
-            wanted = ListOffsetsPartition(partition_index=index, timestamp=_LATEST)
+            wanted = ListOffsetsPartition(partition_index=index, timestamp=self._timestamp)
             topics.setdefault(name, []).append(wanted)
         del unasked[leader][-_PARTITIONS_PER_REQUEST:]
         request = ListOffsetsRequest(
