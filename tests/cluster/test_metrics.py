@@ -8,13 +8,21 @@ from harness.peer import Peer, Topic
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import offset_commit
+from minikafka.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreateTopicsRequest,
+)
 from minikafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from minikafka.records.builder import build_batch
 from minikafka.testing import Cluster
+from minikafka_client import Admin, ShareConsumer, TopicPartition
 
 TRAFFIC = "kafka_server_brokertopicmetrics_"
 CONTROLLER = "kafka_controller_kafkacontroller_"
 REPLICAS = "kafka_server_replicamanager_"
+LEADER = "kafka_topic_partition_leader"
+ISR = "kafka_topic_partition_in_sync_replica"
 
 
 @pytest.fixture(scope="module")
@@ -167,7 +175,48 @@ def test_a_dead_broker_shows_as_offline_and_under_replicated_partitions(cluster)
 
         until(lambda: sums() == wanted)
         found = scrape(cluster, dead)
-        assert found.values("kafka_topic_partition_leader", topic="single").count(-1) == 1
+        assert found.values(LEADER, topic="single").count(-1) == 1
         assert sum(found.values(f"{REPLICAS}isrshrinks_total")) >= 2
     until(lambda: sum(scrape(cluster).values(f"{REPLICAS}isrexpands_total")) >= 3)
     assert get(cluster.metrics_addresses[dead], "/readyz") == (200, "ok\n")
+
+
+def test_an_unclean_election_is_counted_once():
+    name = "kafka_controller_controllerstats_uncleanleaderelections_total"
+    config = {"unclean.leader.election.enable": True, "min.insync.replicas": 1}
+    with Cluster(5, config=config | {"minikafka.metrics.port": 0}) as cluster:
+        beside_the_voters = CreatableReplicaAssignment(partition_index=0, broker_ids=[4, 5])
+        topic = CreatableTopic(
+            name="t", num_partitions=-1, replication_factor=-1, assignments=[beside_the_voters]
+        )
+        with peer(cluster, 1) as admin:
+            admin.call(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7)
+        with cluster.faults.kill(5):
+            until(lambda: scrape(cluster, 5).values(ISR, topic="t") == [1])
+            cluster.faults.kill(4)
+            until(lambda: scrape(cluster, 4, 5).values(LEADER, topic="t") == [-1])
+            assert scrape(cluster, 4, 5).values(name) == [0, 0, 0]
+        until(lambda: scrape(cluster, 4).values(LEADER, topic="t") == [5])
+        assert sorted(scrape(cluster, 4).values(name)) == [0, 0, 1]
+
+
+async def test_the_backlog_of_a_queue_is_what_is_neither_finished_nor_deleted(cluster):
+    def backlog():
+        return sorted(scrape(cluster).values("kafka_sharegroup_lag", sharegroup="workers"))
+
+    cluster.create_topic("jobs", 3)
+    for partition in range(3):
+        produce(cluster, "jobs", batch_of(5), partition)
+    async with ShareConsumer(cluster.bootstrap, "jobs", group="workers", start="earliest") as jobs:
+        taken = 0
+        async for job in jobs:
+            jobs.accept(job)
+            if (taken := taken + 1) == 15:
+                break
+        assert scrape(cluster).values("kafka_consumergroup_members", consumergroup="workers") == [1]
+    for partition in range(3):
+        produce(cluster, "jobs", batch_of(4 + partition), partition)
+    until(lambda: backlog() == [4, 5, 6])
+    async with Admin(cluster.bootstrap) as admin:
+        await admin.delete_records({TopicPartition("jobs", index): 8 for index in range(3)})
+    until(lambda: backlog() == [1, 2, 3])
