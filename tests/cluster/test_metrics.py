@@ -8,6 +8,7 @@ from harness.peer import Peer, Topic
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import offset_commit
+from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -220,3 +221,25 @@ async def test_the_backlog_of_a_queue_is_what_is_neither_finished_nor_deleted(cl
     async with Admin(cluster.bootstrap) as admin:
         await admin.delete_records({TopicPartition("jobs", index): 8 for index in range(3)})
     until(lambda: backlog() == [1, 2, 3])
+
+
+def test_a_streams_group_has_members_and_lag(cluster):
+    cluster.create_topic("input")
+    produce(cluster, "input", batch_of(5))
+    commit(cluster, "app", "input", [2])
+    subtopology = streams.Subtopology(subtopology_id="0", source_topics=["input"])
+    joining = streams.StreamsGroupHeartbeatRequest(
+        group_id="app",
+        member_id="m",
+        process_id="p",
+        rebalance_timeout_ms=60_000,
+        topology=streams.Topology(subtopologies=[subtopology]),
+        active_tasks=[],
+        standby_tasks=[],
+        warmup_tasks=[],
+    )
+    with peer(cluster, cluster.coordinator("app")) as coordinator:
+        assert not coordinator.call(joining, 0).error_code
+    found = scrape(cluster)
+    assert found.values("kafka_consumergroup_members", consumergroup="app") == [1]
+    assert found.values("kafka_consumergroup_lag", consumergroup="app") == [3]

@@ -97,7 +97,10 @@ def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
     given, count = _overrides(options).get(_METRICS_PORT, ""), len(brokers)
     if not given.isdecimal():
         return brokers
-    ports = range(int(given), int(given) + count) if int(given) else _free_ports(count)
+    taken = {port for each in brokers for port in (each.port, each.controller_port)}
+    ports = list(range(int(given), int(given) + count))
+    if not int(given):
+        ports = [port for port in _free_ports(3 * count) if port not in taken][:count]
     return [each._replace(metrics_port=port) for each, port in zip(brokers, ports, strict=True)]
 
 
