@@ -116,9 +116,9 @@ def test_a_port_that_is_taken_ends_the_start_with_the_name_of_the_setting():
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         words = ["--dev", "--port=0", f"--metrics-port={port}"]
+        words.append("--override=minikafka.metrics.host=localhost")
         ended = subprocess.run(
             [sys.executable, "-m", "minikafka.broker.main", *words],
-            env=os.environ | {"KAFKA_MINIKAFKA_METRICS_HOST": "localhost"},
             cwd=PROJECT,
             capture_output=True,
             text=True,
