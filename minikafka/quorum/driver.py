@@ -22,7 +22,6 @@ from minikafka.quorum.history_check import (
     HistoryCheck,
     HistoryConflictError,
     explain_conflict,
-    require_successor,
 )
 from minikafka.quorum.peers import QuorumPeers
 from minikafka.quorum.replay import image_of_snapshot
@@ -44,7 +43,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterator
 
     from minikafka.metadata.delta import MetadataDelta
-    from minikafka.metadata.image import MetadataImage
     from minikafka.quorum.log import RaftLog
     from minikafka.quorum.replay import MetadataReplay
     from minikafka.quorum.traffic import QuorumTraffic
@@ -157,12 +155,9 @@ class RaftDriver:
             yield
         except HistoryConflictError as conflict:
             self.end()
-            text = explain_conflict(str(conflict), self._committed_image())
+            text = explain_conflict(str(conflict), self._replay.image_at(self._log.log_end_offset))
             self._log.committed.note_conflict(text)
             raise StorageError(f"{self._log.directory}: {text}") from None
-
-    def _committed_image(self) -> MetadataImage:
-        return self._replay.image_at(self._history.committed.end_offset)
 
     def describe_peer(self, node_id: int) -> str:
         """Where another node is, and what became of the last request to it."""
@@ -321,11 +316,8 @@ class RaftDriver:
         end_offset, epoch = chunk.end_offset, chunk.epoch
 
         def check(fetched: Snapshot) -> None:
-            if self._history.committed.end_offset:
-                image = image_of_snapshot(end_offset, epoch, fetched)
-                node = self._node
-                others = {voter.directory_id for voter in node.voters} - {node.directory_id}
-                require_successor(self._committed_image(), image, others)
+            image = image_of_snapshot(end_offset, epoch, fetched)
+            self._history.check_snapshot(image, self._replay.image_at)
 
         try:
             with self._failing_on_conflict():

@@ -24,7 +24,7 @@ from minikafka.raft.voters import NO_DIRECTORY
 from minikafka.records.batch import HEADER_BYTES, read_header
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Set
+    from collections.abc import Callable
     from uuid import UUID
 
     from minikafka.metadata.image import MetadataImage
@@ -180,40 +180,51 @@ class HistoryCheck:
         self._checked_leader = node_id, fetch.epoch
         return fetch._replace(compared=None)
 
+    def check_snapshot(
+        self, snapshot: MetadataImage, image_at: Callable[[int], MetadataImage]
+    ) -> None:
+        """HistoryConflictError if the leader's snapshot cannot have come from this node's log,
+        whose state at an end offset `image_at` returns.
 
-def require_successor(
-    committed: MetadataImage, snapshot: MetadataImage, reused_ids: Set[UUID]
-) -> None:
-    """HistoryConflictError if the leader's snapshot cannot have come from this node's image.
+        A snapshot names no ancestor. But a broker's epoch is the offset of its registration, and
+        the ids of topics and directories are random: one that both know shows a common past. Not so
+        those of other dynamic voters, with which their new disks may have been formatted.
+        """
+        node, end_offset = self._node, self.committed.end_offset
+        if not end_offset:
+            return
+        registered = {broker.incarnation_id for broker in image_at(end_offset).brokers.values()}
+        for broker in snapshot.brokers.values():
+            if broker.epoch < end_offset and broker.incarnation_id not in registered:
+                raise HistoryConflictError(
+                    f"the leader's snapshot has another record at offset {broker.epoch}"
+                )
+        own = image_at(self._log.log_end_offset)  # more may be committed than is known to be
+        reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
+        directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
+        if own.topics and directories and not _have_common_past(own, snapshot, directories):
+            raise HistoryConflictError("the leader's snapshot knows none of its topics and disks")
 
-    A snapshot names no ancestor. But a broker's epoch is the offset of its registration, and the
-    ids of topics and directories are random: one that both know shows a common past. Not so the
-    `reused_ids` of other dynamic voters, with which their new disks may have been formatted.
+
+def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]) -> bool:
+    """Whether the snapshot has a topic of `own`, or one of its `directories`. A process that has
+    registered a second time shows nothing: it does so with any controller that does not know it.
     """
-    for broker_id, broker in snapshot.brokers.items():
-        known = committed.brokers.get(broker_id)
-        is_known = known is not None and known.incarnation_id == broker.incarnation_id
-        if broker.epoch <= committed.offset and not is_known:
-            raise HistoryConflictError(
-                f"the leader's snapshot has another record at offset {broker.epoch}"
-            )
-    topics, directories = committed.topics_by_id.keys(), _directory_ids(committed) - reused_ids
-    shared = topics & snapshot.topics_by_id.keys() | directories & _directory_ids(snapshot)
-    if topics and directories and not shared:
-        raise HistoryConflictError("the leader's snapshot knows none of its topics and disks")
-
-
-def _directory_ids(image: MetadataImage) -> set[UUID]:
-    return {directory for broker in image.brokers.values() for directory in broker.log_dirs}
+    epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
+    return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(
+        not directories.isdisjoint(broker.log_dirs)
+        for broker in snapshot.brokers.values()
+        if epochs.get(broker.incarnation_id, broker.epoch) == broker.epoch
+    )
 
 
 def explain_conflict(evidence: str, image: MetadataImage) -> str:
     """For the operator: what has happened to the node with this image, and what to do."""
-    names = sorted(image.topics)
-    shown = ", ".join(names[:3]) + (", …" if len(names) > 3 else "")
+    names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
+    shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     return (
         f"the quorum has other metadata than this node has seen committed: {evidence}. This node "
-        f"keeps its own, with {len(names)} topics{f' ({shown})' if names else ''}. Voters with "
+        f"keeps its own (topics: {shown or 'none'}). Voters with "
         "empty disks have probably elected each other, after controller.quorum.voters was changed "
         "or disks were replaced. Stop all nodes and empty the directories of those whose metadata "
         "you do not want. Start the others, then only as many empty voters as a majority needs, "

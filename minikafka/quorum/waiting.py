@@ -65,7 +65,7 @@ class LeaderWait:
         others = [voter for voter in voters.ids if voter != node.node_id]
         needed = f"which takes {voters.majority} of the {len(voters)} voters"
         _LOG.warning(
-            "waiting for a leader of the quorum since %.0f s, %s: %s",
+            "waiting for a leader of the quorum for %.0f s, %s: %s",
             self._loop.time() - self._since_s,
             needed if len(voters) else "by controller.quorum.bootstrap.servers",
             "; ".join(map(self._describe, others or self._bootstrap_ids)),

@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant
 
-from minikafka.quorum import driver
 from minikafka.quorum.committed import CommittedOffset
 from minikafka.quorum.history_check import HistoryCheck
 from minikafka.quorum.log import RaftLog
@@ -21,7 +20,7 @@ def nothing(*_: Any) -> None:
 MUTANTS: dict[str, tuple[object, str, int]] = {
     "offsets and epochs are believed": (RaftLog, "header_before", 12),
     "a majority in a past epoch is waited for": (HistoryCheck, "_check_epoch", 4),
-    "any snapshot is installed": (driver, "require_successor", 19),
+    "any snapshot is installed": (HistoryCheck, "check_snapshot", 19),
     "nothing is known without the file": (CommittedOffset, "infer_from", 7),
 }
 

@@ -24,6 +24,12 @@ def test_no_metadata_is_given_up(mishap: str, seed: int) -> None:
     assert run_lost_disks(seed, faults=[mishap]).violations == []
 
 
+@pytest.mark.usefixtures("quiet")
+def test_running_brokers_that_have_registered_with_an_empty_controller() -> None:
+    """Its snapshot then has their directories."""
+    assert run_lost_disks(66).violations == []
+
+
 def play(topology: str, scenario: Callable[[list[BrokerNode]], Awaitable[None]]) -> None:
     with simulation("lost disks") as loop:
         nodes = make_nodes(loop, TOPOLOGIES[topology], {}, dynamic_voters=False)

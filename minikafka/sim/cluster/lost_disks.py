@@ -118,6 +118,8 @@ class LostDisksScenario:
         self._findings.require(is_told, KEPT, f"only {sorted(stopped)} have stopped and said why")
         for node_id, text in stopped.items():
             self._nodes[node_id].refusals.clear()
+            is_named = node_id in self._victims or min(self._topics) in text
+            self._findings.require(is_named, KEPT, f"node {node_id} does not name its topics")
             for branch, words in _EVIDENCE.items():
                 if words in text:
                     self._findings.reach(branch)
