@@ -473,3 +473,20 @@ def test_indexes_of_old_segments_come_and_go(tmp_path: Path) -> None:
     for offset in [*range(200), *range(199, -1, -1)]:
         read = again.read(offset, 0, max_offset=200, min_one_batch=True)
         assert headers(taken(read))[0].base_offset == offset
+
+
+def test_aborted_transactions_are_sought_only_where_there_are_some(tmp_path: Path) -> None:
+    log = open_log(tmp_path / "t-0")
+    append(log, batch(producer=(1, 0, 0), transactional=True))
+    for number in range(20):
+        log.roll(NOW_MS)
+        append(log, marker(1, 0, committed=False) if number == 10 else batch())
+        found = log.reader.aborted_transactions(0, 1)
+        assert [each.last_offset for each in found] == ([11] if number >= 10 else [])
+    assert [each.base_offset for each in log.segments.with_aborted_transactions(0)] == [11, 20]
+    assert [each.base_offset for each in log.segments.with_aborted_transactions(12)] == [20]
+    log.close()
+    again = open_log(tmp_path / "t-0", clean=True)
+    assert len(list(again.reader.load_timestamps(None))) >= 20
+    assert list(again.reader.load_timestamps(None)) == []
+    again.close()

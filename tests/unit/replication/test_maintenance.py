@@ -193,3 +193,22 @@ async def test_a_fault_of_ours_does_not_end_the_work(
     await aging.pass_by(301_000)
     assert offsets(aging.broker.paths[0] / "replication-offset-checkpoint") == {("orders", 0): 1}
     assert partition.log.log_start_offset == 1
+
+
+async def test_retention_takes_many_segments_in_steps_and_says_why(
+    aging: Aging, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
+    aging.broker.create("many")
+    count = 2 * maintenance.SEGMENTS_PER_STEP + 1
+    for _ in range(count):
+        partition = aging.append("many")
+        partition.log.roll(0)
+    partition.advance_high_watermark()
+    aging.broker.wall_clock.offset_ms += 200 * HOUR_MS
+    starts = [partition.log.log_start_offset for _ in aging.maintenance.delete_old_segments()]
+    assert starts == [maintenance.SEGMENTS_PER_STEP, count - 1, count]
+    assert caplog.messages == [
+        f"many-0: offsets 0 to {count - 1} are deleted, {count} segments: "
+        "they are older than retention.ms=604800000"
+    ]
