@@ -61,7 +61,8 @@ class Queue(Scenario):
             assert not answer.error_code, answer
         arguments = [
             *("--bootstrap-server", broker.bootstrap, "--topic", self.name, "--group", group),
-            *("--threads", str(WORKERS), "--num-records", str(RECORDS), "--timeout", "60000"),
+            *("--threads", str(WORKERS), "--num-records", str(RECORDS)),
+            *("--timeout", str(_TIMEOUT_S * 1000)),
         ]
         command = apache.command(_TOOL, arguments, ["-Xmx512m"])
         with measured(broker) as watch:

@@ -6,6 +6,8 @@ from typing import NamedTuple, Protocol
 from minikafka.settings.broker import BrokerSettings, DynamicConfigs
 from minikafka.settings.resources import group_value, limits
 
+_MAX_REMEMBERED = 1000
+
 
 class ConfigSource(DynamicConfigs, Protocol):
     """The configs that the metadata has."""
@@ -29,12 +31,13 @@ class DeliveryConfig(NamedTuple):
 class GroupConfigs:
     """Looks values up where they are: a change is in force with the next request."""
 
-    __slots__ = ("_broker", "_default_delivery", "_source")
+    __slots__ = ("_broker", "_deliveries", "_source")
 
     def __init__(self, broker: BrokerSettings, source: ConfigSource) -> None:
         self._broker = broker
         self._source = source
-        self._default_delivery: DeliveryConfig | None = None
+        # By the own configs that they come of: resolving is a tenth of a share fetch.
+        self._deliveries: dict[tuple[tuple[str, str], ...], DeliveryConfig] = {}
 
     def number(self, group_id: str, key: str) -> int:
         """The value of a group's `key`, whose default is the broker's `group.KEY`.
@@ -55,10 +58,13 @@ class GroupConfigs:
     def delivery(self, group_id: str) -> DeliveryConfig:
         """What holds for a share group."""
         own = self._source.group_configs(group_id)
-        if not own and self._default_delivery is not None:
-            return self._default_delivery
+        texts = tuple(own.items())
+        if texts in self._deliveries:
+            return self._deliveries[texts]
+        if len(self._deliveries) >= _MAX_REMEMBERED:
+            self._deliveries.clear()
         broker = self._broker
-        config = DeliveryConfig(
+        config = self._deliveries[texts] = DeliveryConfig(
             self.number(group_id, "share.record.lock.duration.ms"),
             self.number(group_id, "share.delivery.count.limit"),
             self.number(group_id, "share.partition.max.record.locks"),
@@ -66,6 +72,4 @@ class GroupConfigs:
             group_value("share.isolation.level", own, broker) == "read_committed",
             group_value("share.auto.offset.reset", own, broker),
         )
-        if not own:
-            self._default_delivery = config
         return config

@@ -138,7 +138,7 @@ class Persister:
         topic = self._coordinators.topic
         index = self._coordinators.partition_for(call.key.coordinator_key)
         if index is None:
-            self._auto_creation.create_topics([topic], None)
+            self._auto_creation.create_topics([topic], "share-persister")
         leader = NO_LEADER if index is None else self._image.topics[topic].partitions[index].leader
         if leader == NO_LEADER:
             self._take_result(call, None)

@@ -100,10 +100,8 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
     assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
-    assert (
-        await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])),
-        await queue.finished(),
-    ) == (0, 6)
+    assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == 0
+    assert await queue.finished() == 6
 
 
 @queue_scenario()
