@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format sdk-pythons foreign interop robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools metrics test-kit bench answers clean
+.PHONY: help run test check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools metrics test-kit bench answers clean
 
 ##@ Every day
 
@@ -32,12 +32,14 @@ check: $(VENV)/.check  ## format, lint, types, layering, tidiness
 	MYPYPATH=tests:. $(BIN)/mypy -p bench -p harness -m test_tidy \
 		$(addprefix -p long_runs.,robustness sdk_trials sdk_endurance cluster_kills tool_comparison metrics)
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
+	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
 	$(PYTEST) tests/test_tidy.py
 
 format: $(VENV)/.check  ## lay out the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero --quiet .
 	$(BIN)/ruff format .
+	PYTHONPATH=tests $(BIN)/python -m harness.page_checks --write
 
 clean:  ## everything that was made, but not ./data
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
@@ -56,6 +58,10 @@ interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absen
 	$(PYTEST) -m 'interop and not mixed and not kills and not secured' -n 3 --dist loadfile --no-loadscope-reorder \
 		tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
+
+browser: $(VENV)/.browser  ## every page of the console and one scene, in Chromium
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
+	$(PYTEST) tests/browser $(PYTEST_ARGS)
 
 ##@ Long runs, minutes to half an hour each (see tests/README.md)
 
@@ -95,6 +101,12 @@ cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut of
 exactly-once: foreign  ## three transactional services while three nodes are killed in turn; ten minutes
 	$(PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
+console: browser foreign  ## all scenes, the console on Apache Kafka and on a huge cluster, its pictures
+	$(PYTEST) tests/long_runs/console/scenes.py $(PYTEST_ARGS)
+	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) tests/cluster/console/test_on_any_broker_*.py $(PYTEST_ARGS)
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.pictures
+	PYTHONPATH=tests $(BIN)/python -m long_runs.console.huge
+
 test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100 runs with eight workers
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
@@ -130,4 +142,9 @@ $(VENV)/.bench: pyproject.toml | $(VENV)/.made
 $(VENV)/.check: $(VENV)/.test
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group dev
+	@touch $@
+
+$(VENV)/.browser: $(VENV)/.test
+	$(INSTALL) 'pip>=25.1'
+	$(INSTALL) --group browser
 	@touch $@

@@ -19,7 +19,6 @@ REQUIREMENTS: Final = {
     "opentelemetry": ("opentelemetry-api>=1.20",),
     "security": _SECURITY,
     "console": (_HTTP,),
-    "cli": ("rich>=13.7",),
     "bench": (
         *_COMPRESSION,
         *_SECURITY,

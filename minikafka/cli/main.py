@@ -26,6 +26,7 @@ usage: minikafka <command> [arguments]
 
   broker    run a broker (the same as minikafka-broker)
   up        run a cluster of brokers on this machine
+  console   show a cluster in the browser, as it moves
   produce   write records: lines, a format of your choice or JSON from stdin
   consume   read records, in a format of your choice or as JSON
   topics    list, describe, create, delete, alter; offsets, sizes, delete-records
@@ -50,6 +51,7 @@ usage: minikafka <command> [arguments]
 
 _TOOLS: Final = (
     "up",
+    "console",
     "produce",
     "consume",
     "topics",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import NamedTuple
 
 from minikafka.operations.survey import Survey
@@ -38,6 +39,12 @@ async def list_brokers(survey: Survey) -> list[Broker]:
     return _brokers(await _describe_cluster(survey))
 
 
+async def describe_brokers(survey: Survey, node_id: int) -> tuple[str, list[Broker]]:
+    """The cluster's id and its brokers, as this one has them. ClientError if it does not answer."""
+    cluster = await _describe_cluster(survey, node_id)
+    return cluster.cluster_id, _brokers(cluster)
+
+
 async def cluster_overview(survey: Survey) -> ClusterOverview:
     """The brokers and the quorum. ClientError if no broker answers.
 
@@ -56,14 +63,14 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
     return ClusterOverview(cluster.cluster_id, controller_id, _brokers(cluster), quorum)
 
 
-async def _describe_cluster(survey: Survey) -> ClusterDescription:
-    admin = survey.admin
+async def _describe_cluster(survey: Survey, node_id: int | None = None) -> ClusterDescription:
+    describe = partial(survey.admin.describe_cluster, node_id=node_id, timeout_ms=survey.timeout_ms)
     try:
-        return await admin.describe_cluster(include_fenced=True, timeout_ms=survey.timeout_ms)
+        return await describe(include_fenced=True)
     except BrokerError as error:
         if not _is_unsupported(error):
             raise
-    return await admin.describe_cluster(timeout_ms=survey.timeout_ms)
+    return await describe()
 
 
 def _is_unsupported(error: ClientError) -> bool:

@@ -29,15 +29,20 @@ def missing_packages() -> list[str]:
     return sorted(_PACKAGES[program] for program in needed if shutil.which(program) is None)
 
 
+def install_packages(packages: list[str]) -> None:
+    """Debian's. Raises RuntimeError without apt or root, CalledProcessError."""
+    if shutil.which("apt-get") is None or os.geteuid() != 0:
+        raise RuntimeError(f"please install: {' '.join(packages)}")
+    environment = os.environ | {"DEBIAN_FRONTEND": "noninteractive"}
+    for arguments in (["update"], ["install", "-y", "--no-install-recommends", *packages]):
+        command = ["apt-get", "-q", *arguments]
+        subprocess.run(command, env=environment, stdout=subprocess.DEVNULL, check=True)
+
+
 def install() -> None:
     """Bring everything here. Raises RuntimeError or CalledProcessError when that is impossible."""
     if packages := missing_packages():
-        if shutil.which("apt-get") is None or os.geteuid() != 0:
-            raise RuntimeError(f"please install: {' '.join(packages)}")
-        environment = os.environ | {"DEBIAN_FRONTEND": "noninteractive"}
-        for arguments in (["update"], ["install", "-y", "--no-install-recommends", *packages]):
-            command = ["apt-get", "-q", *arguments]
-            subprocess.run(command, env=environment, stdout=subprocess.DEVNULL, check=True)
+        install_packages(packages)
     apache.install()
     kcat.executable()
     java_programs.install()

@@ -10,7 +10,12 @@ def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka up", description="Start, supervise and stop a cluster on this machine."
     )
-    found.add_argument("--brokers", type=int, default=3, metavar="N", help="how many (default: 3)")
+    found.add_argument(
+        "--brokers",
+        type=int,
+        metavar="N",
+        help="how many (default: 3; with --faults and --console 4, for all scenes)",
+    )
     found.add_argument(
         "--port",
         type=int,
@@ -38,6 +43,12 @@ def parser() -> ArgumentParser:
         default=[],
         metavar="KEY=VALUE",
         help="a setting of every broker; may be repeated",
+    )
+    found.add_argument(
+        "--console", action="store_true", help="serve the console too; with --faults it has What if"
+    )
+    found.add_argument(
+        "--console-port", type=int, metavar="PORT", help="for --console, as its own --port"
     )
     _add_test_cluster(found)
     found.add_argument(

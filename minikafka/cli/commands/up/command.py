@@ -15,6 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
+from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.commands.up.supervisor import Supervised, Supervisor
 from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
 from minikafka.cli.exits import ToolError, UsageError
@@ -48,10 +49,9 @@ class Planned(NamedTuple):
 
 def run(options: Namespace) -> int:
     """Start the brokers, look after them, and stop them on a signal."""
-    if options.brokers < 1:
-        raise UsageError(f"--brokers wants a number from 1 up, not {options.brokers}")
     security = security_of(options)
     options.faults |= security is not None
+    _complete(options)
     if options.faults and options.data is not None:
         flag = "--faults" if security is None else "--security"
         raise UsageError(f"{flag} does not go with --data: its data is temporary")
@@ -65,7 +65,14 @@ def run(options: Namespace) -> int:
     if options.faults:
         config, http_port = _overrides(options), options.http_port or 0
         return run_with_faults(
-            options.brokers, config, security, port=port, http_port=http_port, parent=parent
+            options.brokers,
+            config,
+            security,
+            port=port,
+            http_port=http_port,
+            parent=parent,
+            has_console=options.console,
+            console_port=options.console_port,
         )
     with ExitStack() as until_the_end:
         directory = options.data or DATA_DIRECTORY
@@ -79,7 +86,23 @@ def run(options: Namespace) -> int:
                 sys.stderr.write(
                     f"minikafka up: broker {node_id}: http://{HOST}:{metrics_port}/metrics\n"
                 )
+        if options.console:
+            bootstrap = ",".join(f"{HOST}:{broker.port}" for broker in brokers)
+            url = until_the_end.enter_context(running_console(bootstrap, options.console_port))
+            print(f"minikafka: the console is at {url}", flush=True)
         return Supervisor([_command(place, broker) for broker in brokers], str(place)).run(parent)
+
+
+def _complete(options: Namespace) -> None:
+    """Fill in the defaults that depend on other options. Raises UsageError."""
+    if options.brokers is None:
+        options.brokers = 4 if options.faults and options.console else 3
+    if options.brokers < 1:
+        raise UsageError(f"--brokers wants a number from 1 up, not {options.brokers}")
+    if options.console_port is not None and not options.console:
+        raise UsageError("--console-port needs --console")
+    if options.console_port is None and options.port == 0:
+        options.console_port = 0
 
 
 def plan(count: int, port: int) -> list[Planned]:

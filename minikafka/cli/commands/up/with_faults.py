@@ -6,7 +6,9 @@ import asyncio
 import json
 from argparse import Namespace
 from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
 
+from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.runtime.parent import call_when_orphaned, stop_signals
 from minikafka.testing.cluster import Cluster
@@ -42,14 +44,17 @@ def run_with_faults(
     port: int,
     http_port: int,
     parent: int | None,
+    has_console: bool = False,
+    console_port: int | None = None,
 ) -> int:
     """Serve until a signal comes or the process `parent` ends. UsageError, ToolError."""
     try:
         with (
             Cluster(brokers, config=config, security=security, port=port) as cluster,
             _listen(cluster, http_port) as api,
+            _console(cluster, console_port) if has_console else nullcontext() as url,
         ):
-            asyncio.run(_serve(api, parent))
+            asyncio.run(_serve(api, parent, {"console": url} if url else {}))
     except ValueError as error:
         raise UsageError(str(error)) from error
     except ClusterError as error:
@@ -64,12 +69,16 @@ def _listen(cluster: Cluster, port: int) -> HttpApi:
         raise ToolError(f"--http-port {port}: {error}") from error
 
 
-async def _serve(api: HttpApi, parent: int | None) -> None:
+def _console(cluster: Cluster, port: int | None) -> AbstractContextManager[str]:
+    return running_console(cluster.bootstrap, port, cluster, client=cluster.client_settings("sdk"))
+
+
+async def _serve(api: HttpApi, parent: int | None, more: Mapping[str, str]) -> None:
     loop, stop = asyncio.get_running_loop(), asyncio.Event()
     for number in stop_signals():
         loop.add_signal_handler(number, stop.set)
     call_when_orphaned(parent, stop.set)
     api.timeout = 0
     loop.add_reader(api.fileno(), api.handle_request)
-    print(json.dumps({"event": "ready", **api.describe()}), flush=True)
+    print(json.dumps({"event": "ready", **api.describe(), **more}), flush=True)
     await stop.wait()

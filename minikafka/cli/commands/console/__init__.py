@@ -1,0 +1,1 @@
+"""`minikafka console`: a cluster in the browser."""

@@ -1,0 +1,37 @@
+"""`minikafka console`: serves until a signal comes. The cluster need not be up yet."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from argparse import Namespace
+
+from minikafka.cli.commands.console.arguments import TOKEN_VARIABLE
+from minikafka.cli.commands.console.starting import running_console
+from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
+from minikafka.cli.connecting.running import run_async
+from minikafka.cli.exits import OK
+from minikafka_client import Admin
+
+
+def run(options: Namespace) -> int:
+    """Print the console's address, and serve."""
+    client = configured_arguments(options, ADMIN)
+    bootstrap = client.pop("bootstrap", options.bootstrap_server)
+
+    async def serve() -> int:
+        Admin(bootstrap, **client)  # wrong options are told now, not on a page
+        with running_console(
+            bootstrap,
+            options.port,
+            client=client,
+            host=options.host,
+            token=os.environ.get(TOKEN_VARIABLE) or None,
+            read_only=options.read_only,
+            schema_registry=options.schema_registry,
+        ) as url:
+            print(f"minikafka: the console of {bootstrap} is at {url}", flush=True)
+            await asyncio.Event().wait()
+        return OK
+
+    return run_async(serve())

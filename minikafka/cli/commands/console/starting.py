@@ -1,0 +1,38 @@
+"""Starts a console, for its own command and for `up`. Nobody else pays for its imports."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING, Any
+
+from minikafka.cli.commands.console.arguments import DEFAULT_PORT
+from minikafka.cli.exits import ToolError
+
+if TYPE_CHECKING:
+    from minikafka.testing.cluster import Cluster
+
+
+@contextmanager
+def running_console(
+    bootstrap: str, port: int | None, breakable: Cluster | None = None, **more: Any
+) -> Iterator[str]:
+    """The URL of a console with `more` of ConsoleOptions, which serves meanwhile. ToolError."""
+    try:
+        from minikafka.console import ConsoleOptions, ConsoleThread
+    except ModuleNotFoundError as error:
+        raise ToolError(str(error)) from error
+
+    with ExitStack() as running:
+        for tried in (DEFAULT_PORT, 0) if port is None else (port,):
+            options = ConsoleOptions(bootstrap, port=tried, **more)
+            try:
+                url = running.enter_context(ConsoleThread(options, breakable)).url
+                break
+            except (OSError, OverflowError) as error:
+                if port is not None or not tried or getattr(error, "errno", 0) != errno.EADDRINUSE:
+                    reason = getattr(error, "strerror", None) or error
+                    text = f"the console cannot listen on {options.host}:{tried}: {reason}"
+                    raise ToolError(text) from error
+        yield url

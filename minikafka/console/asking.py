@@ -1,0 +1,107 @@
+"""What a page asks with, and how it is refused."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from http import HTTPStatus
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
+
+Json = dict[str, Any]
+
+ROWS_PER_PAGE: Final = 50
+INT16_MAX: Final = 2**15 - 1
+INT32_MAX: Final = 2**31 - 1
+INT64_MAX: Final = 2**63 - 1
+_NUMBER: Final = re.compile(r"-?[0-9]{1,19}")
+
+
+class Refusal(Exception):
+    """A request that is not served; the text is a sentence for the user."""
+
+    def __init__(self, text: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class Arguments:
+    """The query of a GET or the JSON object of a POST. Every method raises Refusal."""
+
+    def __init__(self, given: object) -> None:
+        if not isinstance(given, Mapping):
+            raise Refusal("The arguments must be a JSON object.")
+        self._given = given
+
+    def has(self, name: str) -> bool:
+        """Whether it is given; a field of a form that was left empty is not."""
+        return self._given.get(name) not in (None, "")
+
+    def text(self, name: str, default: str | None = None) -> str:
+        """It may be empty."""
+        value = self._given.get(name, default)
+        if not isinstance(value, str):
+            raise Refusal(f"{name} is needed, as text.")
+        try:
+            value.encode()
+        except UnicodeEncodeError:
+            raise Refusal(f"{name} is not valid Unicode.") from None
+        return value
+
+    def text_or_null(self, name: str) -> str | None:
+        """Null must be said: leaving it out is refused."""
+        return None if self._given.get(name, "") is None else self.text(name)
+
+    def number(self, name: str, least: int = 0, most: int = INT64_MAX) -> int:
+        """A whole number, given as one or as text."""
+        return whole_number(name, str(self._given.get(name)), least, most)
+
+    def number_or(self, name: str, default: T, least: int = 0, most: int = INT64_MAX) -> int | T:
+        """The same, or `default` if it is not given."""
+        return self.number(name, least, most) if self.has(name) else default
+
+    def choice(self, name: str, choices: Collection[str], default: str | None = None) -> str:
+        """One of `choices`."""
+        value = self.text(name, default)
+        if value not in choices:
+            raise Refusal(f"{name} is one of {', '.join(filter(None, choices))}.")
+        return value
+
+    def pairs(self, name: str) -> list[tuple[str, str]]:
+        """Lines of `name=value`."""
+        lines = [line.removesuffix("\r") for line in self.text(name, "").split("\n")]
+        parts = [line.partition("=") for line in lines if line.strip()]
+        if not all(equals for _, equals, _ in parts):
+            raise Refusal(f"Each line of {name} is name=value.")
+        return [(key.strip(), value) for key, _, value in parts]
+
+    def objects(self, name: str) -> list[Arguments]:
+        """A list of JSON objects."""
+        value = self._given.get(name)
+        if not isinstance(value, list):
+            raise Refusal(f"{name} is needed, as a list.")
+        return [Arguments(each) for each in value]
+
+    def matches(self, text: str) -> bool:
+        """Whether `text` passes the filter of a list."""
+        return self.text("filter", "").casefold() in text.casefold()
+
+    def page_of(self, rows: Sequence[T], size: int = ROWS_PER_PAGE) -> tuple[Sequence[T], Json]:
+        """The rows of the page that is asked for, or of the last; and where that page is."""
+        pages = max(1, -(-len(rows) // size))
+        page = min(self.number_or("page", 1, least=1), pages)
+        place = {"page": page, "pages": pages, "total": len(rows)}
+        return rows[(page - 1) * size : page * size], place
+
+
+def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) -> int:
+    """Raises Refusal."""
+    if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
+        raise Refusal(f"{name} must be a whole number from {least} to {most}.")
+    return int(text)
+
+
+def long(value: int | None) -> str | None:
+    """A number of 64 bits for the page, where JavaScript would round it."""
+    return None if value is None else str(value)

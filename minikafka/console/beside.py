@@ -1,0 +1,46 @@
+"""A console beside a program that does other things: a test, or `minikafka up`."""
+
+from __future__ import annotations
+
+from typing import Self
+
+from minikafka.console.options import ConsoleOptions
+from minikafka.console.server import Console
+from minikafka.testing.client_loop import ClientLoop, result_of
+from minikafka.testing.cluster import Cluster
+
+
+class ConsoleThread:
+    """A console that serves from its own thread, within `with`. Raises OSError, OverflowError."""
+
+    url: str
+
+    def __init__(self, options: ConsoleOptions, breakable: Cluster | None = None) -> None:
+        self._console = Console(options, breakable)
+
+    def __enter__(self) -> Self:
+        self._loop = ClientLoop()
+        try:
+            result_of(self._loop.submit(self._console.start))
+        except BaseException:
+            self._loop.close()
+            raise
+        self.url = self._console.url
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            result_of(self._loop.submit(self._console.close))
+        finally:
+            self._loop.close()
+
+
+def open_console(cluster: Cluster, *, port: int = 0, read_only: bool = False) -> ConsoleThread:
+    """The console of a test cluster, with What if; on a secured one it is the user admin.
+
+    with open_console(kafka_cluster) as console:
+        input(f"look at {console.url}, then press Enter")
+    """
+    client = cluster.client_settings("sdk")
+    options = ConsoleOptions(cluster.bootstrap, client, port=port, read_only=read_only)
+    return ConsoleThread(options, cluster)

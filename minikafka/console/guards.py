@@ -1,0 +1,70 @@
+"""Who may use the console: this machine's user, or whoever has the token; never another site."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from hmac import compare_digest
+from http import HTTPStatus
+from ipaddress import ip_address
+from typing import Final
+from urllib.parse import unquote_to_bytes, urlsplit
+
+from minikafka.console.asking import Refusal
+
+TOKEN_HEADER: Final = "X-Console-Token"
+"""Not a cookie, which browsers would send to every port of the host, and for other sites too."""
+
+RESPONSE_HEADERS: Final = {
+    "Content-Security-Policy": (
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+        "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        "require-trusted-types-for 'script'"
+    ),
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "Referrer-Policy": "same-origin",
+    "X-Content-Type-Options": "nosniff",
+    "Cache-Control": "no-store",
+}
+
+
+def is_loopback(host: str) -> bool:
+    """Whether this name or address means this machine, whatever any name server says."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def check_host(headers: Mapping[str, str], token: str | None) -> None:
+    """Refuse a site that has pointed its own name at this machine. With a token it gets nothing
+    anyway, so any name will do.
+    """
+    try:
+        host = urlsplit(f"//{headers.get('Host', '')}").hostname or ""
+    except ValueError:
+        host = ""
+    if token is None and not is_loopback(host):
+        text = "Without a token the console answers only as localhost."
+        raise Refusal(text, HTTPStatus.FORBIDDEN)
+
+
+def check_caller(headers: Mapping[str, str], token: str | None) -> None:
+    """Refuse what a page of another origin sends, and whoever lacks the token."""
+    # Browsers alone set Sec-Fetch-Site. It stays right behind a proxy that rewrites Host.
+    site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
+    is_own = origin is None or origin.partition("://")[2] == headers.get("Host")
+    if site != "same-origin" and not (site == "none" and is_own):
+        raise Refusal("Requests of other sites are refused.", HTTPStatus.FORBIDDEN)
+    shown = unquote_to_bytes(headers.get(TOKEN_HEADER, "").encode(errors="replace"))
+    if token is not None and not compare_digest(shown, token.encode()):
+        text = "This console needs its token: open the address that it has printed at its start."
+        raise Refusal(text, HTTPStatus.UNAUTHORIZED)
+
+
+def check_change(content_type: str, *, read_only: bool) -> None:
+    """Refuse every POST of a read-only console, and those that a plain form could send."""
+    if read_only:
+        raise Refusal("This console is read-only.", HTTPStatus.FORBIDDEN)
+    if content_type != "application/json":
+        raise Refusal("A change is sent as JSON.", HTTPStatus.UNSUPPORTED_MEDIA_TYPE)

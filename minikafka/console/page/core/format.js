@@ -1,0 +1,73 @@
+// Numbers and times as text. Longs never pass through a double, and every time names its zone.
+
+const UNKNOWN = "–";
+const WHOLE = new Intl.NumberFormat("en");
+const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const CLOCK = /** @type {const} */ ({ hour: "2-digit", minute: "2-digit", second: "2-digit" });
+// Swedish writes dates as ISO 8601 does.
+const DAY = new Intl.DateTimeFormat("sv", { dateStyle: "short" });
+const TIME = new Intl.DateTimeFormat("en-GB", { ...CLOCK, timeZoneName: "short" });
+const EXACT = new Intl.DateTimeFormat("en-GB", {
+  ...CLOCK,
+  fractionalSecondDigits: 3,
+  timeZoneName: "short",
+});
+
+export const ZONE = TIME.resolvedOptions().timeZone;
+
+/** @param {Long | number | bigint | null | undefined} value */
+export function count(value) {
+  return value === null || value === undefined ? UNKNOWN : WHOLE.format(BigInt(value));
+}
+
+/** `1.2K` @param {number} value */
+export function short(value) {
+  return SHORT.format(Math.round(value * 10) / 10);
+}
+
+/** `3 topics` @param {Long | number} value @param {string} noun */
+export function plural(value, noun) {
+  return `${count(value)} ${noun}${String(value) === "1" ? "" : "s"}`;
+}
+
+/** @param {Long | number | null | undefined} value */
+export function bytes(value) {
+  if (value === null || value === undefined) return UNKNOWN;
+  const power = Math.min(5, Math.floor(Math.log10(Math.max(1, Number(value))) / 3));
+  const scaled = Number(value) / 1000 ** power;
+  const unit = ["B", "kB", "MB", "GB", "TB", "PB"][power];
+  return `${scaled.toFixed(power && scaled < 100 ? 1 : 0)} ${unit}`;
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}
+
+/** `14:03:59 CET` @param {number} at */
+export function time(at) {
+  return TIME.format(at);
+}
+
+/** A record's timestamp, which its producer may have set to anything. @param {Long} timestamp */
+export function moment(timestamp) {
+  const date = new Date(Number(timestamp));
+  if (timestamp === "-1") return "no timestamp";
+  if (Number.isNaN(date.getTime())) return `${timestamp} ms`;
+  return `${DAY.format(date)} ${EXACT.format(date)}`;
+}
+
+/** The value of a `datetime-local` field, in the zone in which times are shown.
+ * @param {string | undefined} timestamp */
+export function toField(timestamp) {
+  const date = new Date(Number(timestamp));
+  if (Number.isNaN(date.getTime())) return "";
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
+/** @param {string | undefined} value */
+export function fromField(value) {
+  return value ? String(new Date(value).getTime()) : null;
+}

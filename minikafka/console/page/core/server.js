@@ -1,0 +1,49 @@
+// Requests to the console's server.
+
+import { amend, encode, here } from "./address.js";
+
+/** Move a token from the address, which people share, to the storage of this origin. */
+export function keepToken() {
+  const { token } = here().query;
+  if (token === undefined) return;
+  localStorage.setItem("token", token);
+  amend({ token: null });
+}
+
+/** Throws an Error whose message is for the user.
+ * @param {string} path @param {RequestInit} [options] */
+async function request(path, options = {}) {
+  const token = localStorage.getItem("token");
+  const headers = new Headers({ "Content-Type": "application/json" });
+  if (token) headers.set("X-Console-Token", encodeURIComponent(token));
+  const response = await fetch(`api/${path}`, { ...options, headers }).catch(() => {
+    throw new Error("The console does not answer. Is it still running?");
+  });
+  if (response.ok) return response;
+  throw new Error((await response.text()) || `The console answered ${response.status}.`);
+}
+
+/** @param {string} path @param {Changes} query @param {AbortSignal} [signal] */
+export async function get(path, query, signal) {
+  return (await request(path + encode(query), { signal: signal ?? null })).json();
+}
+
+/** @param {string} path @param {object} body */
+export async function post(path, body) {
+  return (await request(path, { method: "POST", body: JSON.stringify(body) })).json();
+}
+
+/** Hand a response to the user as a file.
+ * @param {string} path @param {Changes} query @param {string} name */
+export async function download(path, query, name) {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(await (await request(path + encode(query))).blob());
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
+/** @param {unknown} error */
+export function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}

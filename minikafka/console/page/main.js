@@ -1,0 +1,103 @@
+// The frame of the console: navigation, theme, and the view that the address names.
+
+import { address, here } from "./core/address.js";
+import { h, patch } from "./core/dom.js";
+import { about, redraw, start } from "./core/live.js";
+import { keepToken } from "./core/server.js";
+import { icon } from "./parts/icons.js";
+import { badge, empty } from "./parts/panels.js";
+import { accessView } from "./views/access.js";
+import { clusterView } from "./views/cluster.js";
+import { configsView } from "./views/configs.js";
+import { groupView } from "./views/group.js";
+import { groupsView } from "./views/groups.js";
+import { recordView } from "./views/record.js";
+import { recordsView } from "./views/records.js";
+import { topicView } from "./views/topic.js";
+import { topicsView } from "./views/topics.js";
+import { transactionsView } from "./views/transactions.js";
+import { whatIfView } from "./views/what-if.js";
+
+/** @typedef {(query: Query) => import("./core/dom.js").Child} View */
+
+/** Each section's label, and its views; the first is where its link leads.
+ * @type {[string, Record<string, View>][]} */
+const SECTIONS = [
+  ["Cluster", { cluster: clusterView }],
+  [
+    "Topics",
+    {
+      topics: topicsView,
+      topic: topicView,
+      records: recordsView,
+      record: recordView,
+      configs: configsView,
+    },
+  ],
+  ["Groups", { groups: groupsView, group: groupView }],
+  ["Transactions", { transactions: transactionsView }],
+  ["Access", { access: accessView }],
+  ["What if", { "what-if": whatIfView }],
+];
+
+const root = /** @type {HTMLElement} */ (document.getElementById("console"));
+let shown = "";
+
+function draw() {
+  const { view, query } = here();
+  const [label, views] = SECTIONS.find(([, each]) => Object.hasOwn(each, view)) ?? [];
+  const subject = query.name ?? query.id;
+  const content = views?.[view]?.(query) ?? empty("There is no such page.");
+  const key = `${view} ${subject}`;
+  document.title = [subject, label, "minikafka"].filter(Boolean).join(" · ");
+  patch(root, [sidebar(label), h("main", { key, tabindex: -1 }, content)]);
+  if (shown && shown !== key) {
+    scrollTo(0, 0);
+    root.querySelector("main")?.focus({ preventScroll: true });
+  }
+  shown = key;
+}
+
+/** @param {string | undefined} current */
+function sidebar(current) {
+  const links = SECTIONS.map(([label, views]) => {
+    const [view = ""] = Object.keys(views);
+    const state = { href: address(view), "aria-current": label === current && "page" };
+    return h("a", state, icon(view), label);
+  });
+  const toggle = { onclick: switchTheme, "aria-label": "Switch between light and dark" };
+  return h(
+    "header.sidebar",
+    null,
+    h("a.brand", { href: address("cluster") }, h("img", { src: "icon.svg", alt: "" }), "minikafka"),
+    h("nav", { "aria-label": "Sections" }, links),
+    h(
+      "div.foot",
+      null,
+      about()?.readOnly ? badge("plain", "read-only") : h("span.muted", null, about()?.version),
+      h("button.quiet", toggle, icon("theme")),
+    ),
+  );
+}
+
+function switchTheme() {
+  const { dataset } = document.documentElement;
+  const usual = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  dataset.theme = (dataset.theme || usual) === "dark" ? "light" : "dark";
+  localStorage.setItem("theme", dataset.theme === usual ? "" : dataset.theme);
+}
+
+document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "";
+addEventListener("hashchange", () => {
+  keepToken();
+  redraw();
+});
+addEventListener("keydown", (event) => {
+  const search = root.querySelector("input[type=search]");
+  const isTyping = document.activeElement?.matches("input, textarea, select");
+  if (event.key !== "/" || isTyping || !(search instanceof HTMLElement)) return;
+  event.preventDefault();
+  search.focus();
+});
+keepToken();
+start(draw);

@@ -1,0 +1,20 @@
+// A broker as a tile.
+
+import { h } from "../core/dom.js";
+import { icon } from "./icons.js";
+import { badge } from "./panels.js";
+
+/** @type {Record<Broker["state"], [Tone, string]>} */
+const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["warn", "no answer"] };
+
+/** @param {Broker} broker @param {import("../core/dom.js").Child[]} more */
+export function brokerTile({ id, state, role }, ...more) {
+  const isActive = role === "active controller";
+  return h(
+    "article.broker",
+    { key: id, class: state },
+    h("header", null, h("h3", null, `Broker ${id}`), badge(...STATES[state])),
+    h("p.role", { class: isActive && "active" }, isActive && icon("leader"), role),
+    more,
+  );
+}

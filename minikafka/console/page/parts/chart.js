@@ -1,0 +1,43 @@
+// One value over time. Where no page was open nothing was measured, and the chart says so.
+
+import { h } from "../core/dom.js";
+import { time } from "../core/format.js";
+
+const SHORTEST_MS = 30_000;
+
+/** @param {string} label @param {Point[]} points @param {(value: number) => string} format */
+export function chart(label, points, format) {
+  const [end = Date.now(), latest = null] = points.at(-1) ?? [];
+  const start = Math.min(points[0]?.[0] ?? end, end - SHORTEST_MS);
+  const peak = Math.max(0, ...points.map(([, value]) => value ?? 0));
+  const x = (/** @type {number} */ at) => ((at - start) / (end - start)) * 100;
+  const y = (/** @type {number} */ value) => 99 - (value / (peak || 1)) * 88;
+
+  /** @type {[number, number][][]} */
+  const runs = [[]];
+  for (const [at, value] of points) {
+    if (value === null) runs.push([]);
+    else runs.at(-1)?.push([x(at), y(value)]);
+  }
+  const shapes = runs
+    .filter((run) => run.length > 0)
+    .map((run) => [
+      h("path.area", { d: `M${run[0]?.[0]},100L${run.join("L")}V100z` }),
+      h("path.line", { d: `M${run.join("L")}h0` }),
+    ]);
+  const gaps = points.map(([at, value], index) => {
+    const place = { "--from": `${x(at)}%`, "--to": `${x(points[index + 1]?.[0] ?? end)}%` };
+    return value === null ? h("div.gap", place, "not watched") : [];
+  });
+
+  const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };
+  const figure = h("strong", null, latest === null ? "–" : format(latest));
+  return h(
+    "figure.chart",
+    { key: label },
+    h("figcaption", null, h("span", null, label), h("span", null, `peak ${format(peak)}`)),
+    figure,
+    h("div.plot", null, h("svg", frame, shapes), gaps),
+    h("div.axis", null, h("span", null, time(start)), h("span", null, time(end))),
+  );
+}

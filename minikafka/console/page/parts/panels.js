@@ -1,0 +1,83 @@
+// What every view is laid out with.
+
+import { address } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { icon } from "./icons.js";
+
+/** @typedef {import("../core/dom.js").Child} Child */
+
+/** @param {Child} title @param {Child} [subtitle] @param {Child[]} actions */
+export function heading(title, subtitle, ...actions) {
+  const words = h("div", null, h("h1", null, title), subtitle && h("p.muted", null, subtitle));
+  return h("div.heading", { key: "heading" }, words, h("div.row", null, actions));
+}
+
+/** @param {string} title @param {Child} aside @param {Child[]} content */
+export function card(title, aside, ...content) {
+  const top = h("header", null, h("h2", null, title), h("div.muted.row", null, aside));
+  return h("section.card", { key: title }, top, content);
+}
+
+/** @param {Tone} tone @param {Child} text */
+export function badge(tone, text) {
+  return h("span.badge", { class: tone }, icon(tone), text);
+}
+
+/** @param {Tone} tone @param {Child[]} content */
+export function notice(tone, ...content) {
+  const role = tone === "bad" ? "alert" : "status";
+  return h("aside.notice", { class: tone, role }, icon(tone), h("div", null, content));
+}
+
+/** @param {Child[]} content */
+export function empty(...content) {
+  return h("p.empty", null, content);
+}
+
+/** @param {[label: string, value: Child][]} pairs */
+export function facts(...pairs) {
+  const each = pairs.map(([label, value]) =>
+    h("div", null, h("dt", null, label), h("dd", null, value)),
+  );
+  return h("dl.facts", null, each);
+}
+
+/** A title that begins with `#` stands over numbers.
+ * @param {string[]} titles @param {[key: string | number, ...cells: Child[]][]} rows
+ * @param {Child} whenEmpty */
+export function table(titles, rows, whenEmpty) {
+  if (!rows.length) return empty(whenEmpty);
+  const kinds = titles.map((title) => ({ class: title.startsWith("#") && "number" }));
+  const head = titles.map((title, index) => h("th", kinds[index], title.replace("#", "")));
+  const body = rows.map(([key, ...cells]) =>
+    h(
+      "tr",
+      { key },
+      cells.map((cell, index) => h("td", kinds[index], cell)),
+    ),
+  );
+  const whole = h("table", null, h("thead", null, h("tr", null, head)), h("tbody", null, body));
+  return h("div.scrolls", { key: "table" }, whole);
+}
+
+/** What has come, under a word on what has not.
+ * @template T @param {import("../core/live.js").Live<T>} source @param {(value: T) => Child} show */
+export function loaded({ value, error }, show) {
+  if (value === null) return error ? notice("bad", error) : h("p.empty.late", null, "Loading…");
+  const missing = /** @type {Partial<Told>} */ (value).missing ?? [];
+  return [
+    error && notice("bad", error, " What follows is the last answer."),
+    missing.length > 0 && notice("warn", missing.join(" ")),
+    show(value),
+  ];
+}
+
+/** @param {string} name @param {Child} [text] */
+export function topicLink(name, text = name) {
+  return h("a", { href: address("topic", { name }) }, text);
+}
+
+/** @param {string} id */
+export function groupLink(id) {
+  return h("a", { href: address("group", { id }) }, id || "(the empty name)");
+}

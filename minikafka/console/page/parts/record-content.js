@@ -1,0 +1,46 @@
+// Keys, values and headers as they are shown in the list of records and on a record's page.
+
+import { amend } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { bytes } from "../core/format.js";
+import { about } from "../core/live.js";
+import { entered, field, select } from "./controls.js";
+import { badge } from "./panels.js";
+
+const FORMATS = {
+  "": "Detect",
+  text: "Text",
+  json: "JSON",
+  int32: "int32",
+  int64: "int64",
+  double: "double",
+  hex: "Hex",
+};
+
+/** @param {Shown} shown */
+export function content(shown) {
+  if (shown === null) return h("span.absent", null, "null");
+  if (shown.bytes === 0) return h("span.absent", null, "empty");
+  const isBytes = shown.as === "hex";
+  return [
+    h("span.content", null, isBytes && h("span.absent", null, "hex"), shown.text),
+    shown.isCut && h("small.muted", null, `… of ${bytes(shown.bytes)}`),
+    shown.note && h("small.note", null, shown.note),
+  ];
+}
+
+/** @param {LogRecord} record */
+export function kindBadge({ kind }) {
+  if (kind === "aborted") return badge("bad", "aborted");
+  if (kind === "undecided") return badge("warn", "not stable yet");
+  return kind === "marker" && badge("plain", "marker");
+}
+
+/** @param {Query} query @param {[name: string, label: string][]} parts */
+export function formatFields(query, ...parts) {
+  const formats = about()?.registry ? { ...FORMATS, registry: "Schema registry" } : FORMATS;
+  return parts.map(([name, label]) => {
+    const onchange = (/** @type {Event} */ event) => amend({ [name]: entered(event) || null });
+    return field(label, select(formats, { value: query[name] ?? "", onchange }));
+  });
+}

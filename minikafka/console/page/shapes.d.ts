@@ -1,0 +1,200 @@
+// What the server sends. Whatever may exceed 2^53 is a `Long`; times are ms since 1970.
+
+type Long = string;
+type Tone = "good" | "warn" | "bad" | "info" | "plain";
+type Query = Record<string, string>;
+type Changes = Record<string, string | number | null | undefined>;
+
+/** A null value is a gap: no page was open. */
+type Point = [at: number, value: number | null];
+/** `missing` says, in sentences, what the cluster did not tell. */
+type Told = { missing: string[] };
+type Paged<Row> = { rows: Row[]; page: number; pages: number; total: number };
+type Happening = { id: number; at: number; tone: Tone | "gap"; text: string; why: string };
+
+type About = { version: string; readOnly: boolean; whatIf: boolean; registry: boolean };
+type Health = {
+  summary: string;
+  findings: { problem: string; remedy: string }[];
+  unseen: string[];
+};
+
+type Broker = {
+  id: number;
+  address: string;
+  rack: string | null;
+  state: "up" | "fenced" | "silent";
+  role: string;
+  leaders: number;
+  replicas: number;
+};
+type Quorum = {
+  leader: number;
+  epoch: number;
+  highWatermark: Long;
+  replicas: { id: number; isVoter: boolean; logEnd: Long }[];
+};
+type ClusterView = Told & {
+  id: string;
+  brokers: Broker[];
+  quorum: Quorum | null;
+  topics: number;
+  partitions: number;
+  underReplicated: number;
+  offline: number;
+  timeline: Happening[];
+};
+type Rates = { records: Point[]; bytes: Point[]; sizes: Record<number, Long> };
+
+type TopicRow = {
+  name: string;
+  partitions: number;
+  replicas: number;
+  underReplicated: number;
+  offline: number;
+};
+type ByName = [name: string, figure: Long | null][];
+type Replica = { broker: number; inSync: boolean; logEnd: Long | null; bytes: Long | null };
+type Partition = {
+  number: number;
+  leader: number;
+  epoch: number;
+  logStart: Long | null;
+  highWatermark: Long | null;
+  lastStable: Long | null;
+  replicas: Replica[];
+};
+type TopicView = Paged<Partition> & {
+  readers: Readers | null;
+  minInSync: number | null;
+  records: Point[];
+  timeline: Happening[];
+};
+type Reader = { group: string; offsets: Record<number, Long | undefined> };
+type Readers = Told & { groups: Reader[]; total: number };
+type Config = {
+  name: string;
+  value: string | null;
+  source: string;
+  isOwn: boolean;
+  fallback: string | null;
+  documentation: string | null;
+};
+
+/** A key, value or header; null is Kafka's null. */
+type Shown = { text: string; as: string; bytes: number; isCut: boolean; note: string } | null;
+type LogRecord = {
+  partition: number;
+  offset: Long;
+  timestamp: Long;
+  kind: "record" | "aborted" | "undecided" | "marker";
+  producer: Long | null;
+  epoch: number;
+  key: Shown;
+  value: Shown;
+  headers: [string, Shown][];
+  headerCount: number;
+};
+type RecordPage = Told & {
+  records: LogRecord[];
+  next: string | null;
+  ends: string;
+  passed: Long;
+  left: Long;
+  note: string;
+};
+
+type GroupRow = { id: string; type: string; state: string };
+type Member = {
+  id: string;
+  client: string;
+  host: string;
+  instance: string | null;
+  owns: string[];
+  ownsCount: number;
+};
+type Position = {
+  topic: string;
+  partition: number;
+  committed: Long | null;
+  end: Long | null;
+  lag: Long | null;
+  owners: string[];
+};
+type GroupView = Told &
+  Paged<Position> & {
+    type: string;
+    state: string;
+    assignor: string;
+    members: Member[];
+    memberCount: number;
+    topics: string[];
+    lags: Point[];
+    timeline: Happening[];
+  };
+type Move = { topic: string; partition: number; old: Long | null; new: Long };
+
+type Transaction = {
+  id: string;
+  state: string;
+  producer: Long;
+  epoch: number;
+  started: number;
+  timeoutMs: number;
+  partitions: string;
+};
+type Hold = {
+  topic: string;
+  partition: number;
+  lastStable: Long;
+  highWatermark: Long;
+  producer: Long | null;
+  transaction: string | null;
+};
+type Transactions = Told & { open: Transaction[]; total: number; holds: Hold[]; now: number };
+type Listing = Paged<string[]> & { refusal: string | null };
+
+type Terms = [term: string, meaning: string][];
+type SceneEntry = { name: string; title: string; summary: string; brokers: number; terms: Terms };
+type Letter = {
+  name: string;
+  acks: "all" | 1;
+  state: string;
+  offset: Long | null;
+  isRead: boolean;
+};
+type Handover = {
+  assignor: string;
+  leaver: string;
+  partitions: { before: string; after: string; wasStopped: boolean }[];
+};
+type Picture = {
+  brokers: Broker[];
+  faults: Record<number, string | undefined>;
+  partitions: Partition[];
+  minInSync: number | null;
+  letters: Letter[];
+  load: { acknowledged: number; waiting: number; failed: number; read: number } | null;
+  hasReader: boolean;
+  handovers: Handover[];
+};
+type Step = {
+  number: number;
+  title: string;
+  text: string;
+  terms: Terms;
+  next: string | null;
+  isStill: boolean;
+};
+type Playing = {
+  name: string;
+  title: string;
+  answer: string;
+  step: Step | null;
+  known: string[];
+  isBusy: boolean;
+  failure: string | null;
+  picture: Picture | null;
+  timeline: Happening[];
+};
+type WhatIf = { scenes: SceneEntry[]; brokers: number; playing: Playing | null };

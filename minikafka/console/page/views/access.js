@@ -1,0 +1,52 @@
+// Users, rights and quotas, to look at.
+
+import { address } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { live } from "../core/live.js";
+import { filter, pager, tabs } from "../parts/controls.js";
+import { heading, loaded, table } from "../parts/panels.js";
+
+const KINDS = [
+  {
+    kind: "users",
+    label: "Users",
+    titles: ["User", "Mechanism", "#Iterations"],
+    none: "No user has a SCRAM password. Users of other mechanisms are not kept in the cluster.",
+  },
+  {
+    kind: "rights",
+    label: "Rights",
+    titles: ["Principal", "Permission", "Operation", "Resource", "Name", "From host"],
+    none: "There are no ACLs.",
+  },
+  { kind: "quotas", label: "Quotas", titles: ["For", "Quota", "#Limit"], none: "No quota is set." },
+];
+
+/** @param {Query} query */
+export function accessView(query) {
+  const shown = KINDS.find(({ kind }) => kind === (query.kind ?? "users"));
+  if (!shown) return null;
+  /** @type {import("../core/live.js").Live<Listing>} */
+  const listing = live("access", { ...query, kind: shown.kind }, 5000);
+  /** @type {[string, string, boolean][]} */
+  const links = KINDS.map(({ kind, label }) => [
+    label,
+    address("access", { kind }),
+    kind === shown.kind,
+  ]);
+  const rows = (/** @type {Listing} */ list) =>
+    table(
+      shown.titles,
+      list.rows.map((row) => [row.join(" "), ...row]),
+      list.refusal ?? (query.filter ? "Nothing matches." : shown.none),
+    );
+  return [
+    heading(
+      "Access",
+      "Change these with minikafka users, acls and quotas.",
+      filter("Filter", query),
+    ),
+    tabs(...links),
+    loaded(listing, (list) => [h("section.card", null, rows(list)), pager(list)]),
+  ];
+}

@@ -1,0 +1,102 @@
+// The cluster: its health in a sentence, brokers, rates, quorum and timeline.
+
+import { h } from "../core/dom.js";
+import { bytes, count, plural, short } from "../core/format.js";
+import { live } from "../core/live.js";
+import { brokerTile } from "../parts/brokers.js";
+import { chart } from "../parts/chart.js";
+import { badge, card, empty, heading, loaded, notice, table } from "../parts/panels.js";
+import { timeline } from "../parts/timeline.js";
+
+/** @template T @typedef {import("../core/live.js").Live<T>} Live */
+
+export function clusterView() {
+  const cluster = /** @type {Live<ClusterView>} */ (live("cluster"));
+  const { value } = cluster;
+  const size = value && [plural(value.topics, "topic"), plural(value.partitions, "partition")];
+  return [
+    heading(
+      "Cluster",
+      size && `${size.join(" and ")}, Kafka's own included · id ${value.id}`,
+      value && trouble(value),
+    ),
+    value && health(),
+    loaded(cluster, overview),
+  ];
+}
+
+/** @param {ClusterView} cluster */
+function trouble({ underReplicated, offline }) {
+  return [
+    offline > 0 && badge("bad", `${count(offline)} without a leader`),
+    underReplicated > 0 && badge("warn", `${count(underReplicated)} under-replicated`),
+  ];
+}
+
+function health() {
+  const { value, error } = /** @type {Live<Health>} */ (live("health", {}, 2000));
+  if (!value || error) return notice("info", error ?? "Examining the cluster…");
+  const details = [
+    ...value.findings.map(({ problem, remedy }) =>
+      h("li", null, problem, h("p.muted", null, remedy)),
+    ),
+    ...value.unseen.map((sentence) => h("li.muted", null, sentence)),
+  ];
+  const tone = value.findings.length ? "warn" : "good";
+  if (!details.length) return notice(tone, value.summary);
+  return notice(
+    tone,
+    h("details", null, h("summary", null, value.summary), h("ul", null, details)),
+  );
+}
+
+/** @param {ClusterView} cluster */
+function overview(cluster) {
+  const rates = /** @type {Live<Rates>} */ (live("rates")).value;
+  const tiles = cluster.brokers.map((broker) =>
+    brokerTile(
+      broker,
+      h("p.muted", null, [broker.address, broker.rack].filter(Boolean).join(" · ")),
+      h("p.muted", null, holdings(broker, rates?.sizes[broker.id])),
+    ),
+  );
+  const quiet =
+    "Nothing has changed yet. Elections, new leaders and changes of the ISR appear here.";
+  return [
+    h("div.tiles", { key: "brokers" }, tiles),
+    h(
+      "div.columns",
+      { key: "rates" },
+      chart("Records written", rates?.records ?? [], (value) => `${short(value)}/s`),
+      chart("Growth of the logs, all replicas", rates?.bytes ?? [], (value) => `${bytes(value)}/s`),
+    ),
+    h(
+      "div.columns.uneven",
+      { key: "history" },
+      card("Timeline", null, timeline(cluster.timeline, quiet)),
+      quorumCard(cluster.quorum),
+    ),
+  ];
+}
+
+/** @param {Broker} broker @param {Long | undefined} size */
+function holdings({ leaders, replicas }, size) {
+  const parts = [plural(replicas, "replica"), plural(leaders, "leader"), size && bytes(size)];
+  return parts.filter(Boolean).join(" · ");
+}
+
+/** @param {Quorum | null} quorum */
+function quorumCard(quorum) {
+  if (!quorum) return card("Metadata quorum", null, empty("No active controller has answered."));
+  const replicas = table(
+    ["Node", "Role", "#Log end", "#Behind"],
+    quorum.replicas.map(({ id, isVoter, logEnd }) => {
+      const role = id === quorum.leader ? "leader" : isVoter ? "voter" : "observer";
+      const behind = BigInt(quorum.highWatermark) - BigInt(logEnd);
+      if (logEnd === "-1") return [id, id, role, count(null), badge("warn", "not heard")];
+      return [id, id, role, count(logEnd), count(behind > 0 ? behind : 0)];
+    }),
+    "",
+  );
+  return card("Metadata quorum", `epoch ${quorum.epoch}`, replicas);
+}

@@ -1,0 +1,106 @@
+// A group: its members and what they own, its lag over time, and its rebalances step by step.
+
+import { address } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { count, plural, short } from "../core/format.js";
+import { live, mayChange } from "../core/live.js";
+import { post } from "../core/server.js";
+import { chart } from "../parts/chart.js";
+import { button, pager } from "../parts/controls.js";
+import { openForm } from "../parts/dialog.js";
+import { card, heading, loaded, table, topicLink } from "../parts/panels.js";
+import { forgetTopic, resetOffsets } from "../parts/reset-form.js";
+import { timeline } from "../parts/timeline.js";
+import { stateBadge } from "./groups.js";
+
+/** @param {Query} query */
+export function groupView({ id = "", page }) {
+  /** @type {import("../core/live.js").Live<GroupView>} */
+  const group = live("group", { id, page }, 500);
+  const { value } = group;
+  const kind = value && [value.type && `${value.type} group`, value.assignor].filter(Boolean).join(" · ");
+  return [
+    heading(
+      [id, value && stateBadge(value.state)],
+      kind,
+      value && mayChange() && actions(id, value),
+    ),
+    loaded(group, details),
+  ];
+}
+
+/** @param {string} id @param {GroupView} group */
+function actions(id, group) {
+  const idle = group.memberCount ? { disabled: true, title: "Stop its members first" } : {};
+  const remove = () =>
+    openForm({
+      title: `Delete ${id}?`,
+      body: () => h("p", null, "Its offsets are deleted. The records of its topics stay."),
+      action: "Delete the group",
+      destroys: true,
+      submit: async () => {
+        await post("group/delete", { id });
+        location.hash = address("groups");
+      },
+    });
+  return [
+    button("Reset offsets", () => resetOffsets(id, group), idle),
+    button("Forget a topic", () => forgetTopic(id, group), { disabled: !group.topics.length }),
+    button("Delete", remove, { class: "risky", ...idle }),
+  ];
+}
+
+/** @param {GroupView} group */
+function details(group) {
+  const isQueue = group.type === "share";
+  const steps = timeline(group.timeline, "When a member joins or leaves, each step appears here.");
+  return [
+    h(
+      "div.columns",
+      { key: "now" },
+      h(
+        "div.stack",
+        null,
+        chart(isQueue ? "Backlog, in records" : "Lag, in offsets", group.lags, short),
+        card("Members", plural(group.memberCount, "member"), members(group)),
+      ),
+      card("Rebalances", null, steps),
+    ),
+    card("Partitions", null, positions(group, isQueue)),
+    pager(group),
+  ];
+}
+
+/** @param {GroupView} group */
+function members(group) {
+  return table(
+    ["Client", "Owns"],
+    group.members.map(({ id, client, host, instance, owns, ownsCount }) => {
+      const chips = owns.map((place) => h("span.badge.plain.arrives", { key: place }, place));
+      const more = ownsCount > owns.length && `and ${count(ownsCount - owns.length)} more`;
+      const origin = h("p.muted", null, [instance, host].filter(Boolean).join(" · "));
+      const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "nothing"));
+      return [id, [h("span", { title: id }, client), origin], owned];
+    }),
+    "The group has no members now.",
+  );
+}
+
+/** @param {GroupView} group @param {boolean} isQueue */
+function positions(group, isQueue) {
+  const most = Math.max(1, ...group.rows.map(({ lag }) => Number(lag)));
+  const [place, behind] = isQueue ? ["#Start offset", "#Backlog"] : ["#Committed", "#Lag"];
+  return table(
+    ["Partition", "Read by", place, "#End", behind, ""],
+    group.rows.map(({ topic, partition, committed, end, lag, owners }) => [
+      `${topic}-${partition}`,
+      topicLink(topic, `${topic}-${partition}`),
+      owners.join(", ") || h("span.muted", null, "nobody"),
+      count(committed),
+      count(end),
+      count(lag),
+      h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
+    ]),
+    "The group has neither offsets nor partitions.",
+  );
+}

@@ -1,0 +1,125 @@
+// Reading a topic: from either end, an offset or a time; searching; following its end.
+
+import { address, changed, encode } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { count, fromField, moment, plural, toField, ZONE } from "../core/format.js";
+import { repeated } from "../core/live.js";
+import { download, get } from "../core/server.js";
+import { button, entered, field, select } from "../parts/controls.js";
+import { attempt } from "../parts/dialog.js";
+import { card, loaded, notice, table } from "../parts/panels.js";
+import { content, formatFields, kindBadge } from "../parts/record-content.js";
+import { topicFrame } from "../parts/topic-frame.js";
+
+const ORDERS = { "": "Newest first", oldest: "Oldest first", follow: "Follow the end" };
+const MOST_FOLLOWED = 200;
+const SEARCH_LEGS = 10;
+
+/** @typedef {RecordPage & { skipped?: bigint }} Records */
+
+/** @param {Query} query */
+export function recordsView(query) {
+  const key = `records${encode(query)}`;
+  const records =
+    query.order === "follow"
+      ? repeated(key, key, 700, follower(query))
+      : repeated(key, key, Infinity, (signal) => read(query, signal));
+  return [topicFrame(query.name ?? ""), toolbar(query), loaded(records, (all) => list(all, query))];
+}
+
+/** One page. A search that has found nothing goes on by itself for a few legs.
+ * @param {Query} query @param {AbortSignal} signal @returns {Promise<Records>} */
+async function read(query, signal) {
+  /** @type {RecordPage} */
+  let page = await get("records", query, signal);
+  for (let leg = 1; leg < SEARCH_LEGS && page.next && !page.records.length; leg++) {
+    page = await get("records", { ...query, cursor: page.next }, signal);
+  }
+  return page;
+}
+
+/** Each call adds what is new. What a burst brings beyond one page is counted, not kept.
+ * @param {Query} query @returns {(signal: AbortSignal) => Promise<Records>} */
+function follower(query) {
+  /** @type {Records | undefined} */
+  let last;
+  return async (signal) => {
+    /** @type {RecordPage} */
+    const page = await get("records", { ...query, after: last?.ends }, signal);
+    const records = [...page.records, ...(last?.records ?? [])].slice(0, MOST_FOLLOWED);
+    const skipped = last ? (last.skipped ?? 0n) + BigInt(page.left) : 0n;
+    last = { ...page, records, skipped, next: null };
+    return last;
+  };
+}
+
+/** @param {Query} query */
+function toolbar(query) {
+  /** @param {string} name @param {(value: string) => string | null} [convert] */
+  const bound = (name, convert = (value) => value || null) => ({
+    value: query[name] ?? "",
+    onchange: (/** @type {Event} */ event) => {
+      const others = query.order === "follow" ? { offset: null, time: null } : {};
+      location.hash = changed({ ...others, [name]: convert(entered(event)), cursor: null });
+    },
+  });
+  const search = { type: "search", placeholder: "in keys, values and headers", ...bound("search") };
+  const when = { type: "datetime-local", step: 1, ...bound("time", fromField) };
+  return h(
+    "div.toolbar",
+    { key: "toolbar" },
+    field("Search", h("input", search)),
+    field("Order", select(ORDERS, bound("order"))),
+    field("Partitions", h("input.narrow", { placeholder: "all, 3, 0-9", ...bound("partitions") })),
+    query.order !== "follow" && [
+      field("From offset", h("input.narrow", { inputmode: "numeric", ...bound("offset") })),
+      field(`From time (${ZONE})`, h("input", { ...when, value: toField(query.time) })),
+    ],
+    formatFields(query, ["keyAs", "Key as"], ["valueAs", "Value as"]),
+  );
+}
+
+/** @param {Records} page @param {Query} query */
+function list(page, query) {
+  const { name, keyAs, valueAs } = query;
+  const rows = table(
+    ["#Partition", "#Offset", "Time", "Key", "Value"],
+    page.records.map((record) => {
+      const { partition, offset } = record;
+      const href = address("record", { name, partition, offset, keyAs, valueAs });
+      const headers = record.headerCount > 0 && plural(record.headerCount, "header");
+      const value = [kindBadge(record), content(record.value), h("small.muted", null, headers)];
+      return [
+        `${partition} ${offset}`,
+        partition,
+        h("a", { href }, count(offset)),
+        h("time.muted", null, moment(record.timestamp)),
+        record.kind !== "marker" && h("div.brief.short", null, content(record.key)),
+        h("div.brief", { class: record.kind }, value),
+      ];
+    }),
+    query.search ? "Nothing found so far." : "There are no records here.",
+  );
+  const places = page.records.map(({ partition, offset }) => `${partition}:${offset}`).join();
+  const save = () => attempt(download("records/export", { name, places }, `${name}.jsonl`));
+  const skipped = `${count(page.skipped)} offsets came too fast to show and were skipped.`;
+  return [
+    page.note && notice("info", page.note),
+    Boolean(page.skipped) && notice("warn", skipped),
+    card("Records", places && button("Export these", save, { class: "quiet" }), rows),
+    query.order !== "follow" && progress(page, query),
+  ];
+}
+
+/** @param {Records} page @param {Query} query */
+function progress({ next, passed, left }, { search, cursor }) {
+  const total = BigInt(passed) + BigInt(left);
+  const words = `${search ? "Searched" : "Passed"} ${count(passed)} of ${count(total)} offsets`;
+  return h(
+    "nav.pager",
+    { "aria-label": "Pages" },
+    h("a.button", { href: cursor !== undefined && changed({ cursor: null }) }, "From the start"),
+    h("span.muted", null, words),
+    h("a.button", { href: next !== null && changed({ cursor: next }) }, "Go on from here"),
+  );
+}

@@ -1,0 +1,64 @@
+// A topic's partitions as they move, and the groups that read them.
+
+import { h } from "../core/dom.js";
+import { bytes, count, plural, short } from "../core/format.js";
+import { live } from "../core/live.js";
+import { chart } from "../parts/chart.js";
+import { pager } from "../parts/controls.js";
+import { card, empty, facts, groupLink, loaded } from "../parts/panels.js";
+import { legend, partitionFigure } from "../parts/replicas.js";
+import { timeline } from "../parts/timeline.js";
+import { topicFrame } from "../parts/topic-frame.js";
+
+/** @template T @typedef {import("../core/live.js").Live<T>} Live */
+
+/** @param {Query} query */
+export function topicView({ name = "", page }) {
+  const topic = /** @type {Live<TopicView>} */ (live("topic", { name, page }, 700));
+  return [topicFrame(name), loaded(topic, (value) => partitions(name, value))];
+}
+
+/** @param {string} name @param {TopicView} topic */
+function partitions(name, topic) {
+  const { readers } = topic;
+  const sizes = /** @type {Live<ByName>} */ (live("topics/sizes", { name }, 3000)).value;
+  const figures = topic.rows.map((each) => partitionFigure(each, topic.minInSync, readers?.groups));
+  const summary = facts(
+    ["Partitions", count(topic.total)],
+    ["Replicas", count(topic.rows[0]?.replicas.length)],
+    ["min.insync.replicas", count(topic.minInSync)],
+    ["Size, all replicas", bytes(sizes?.[0]?.[1])],
+  );
+  const written = topic.pages > 1 ? "Records written to these partitions" : "Records written";
+  const changes = timeline(topic.timeline, "No leader and no ISR has changed.");
+  return h(
+    "div.columns.uneven",
+    { key: "topic" },
+    h(
+      "div.stack",
+      null,
+      card("Replicas", legend(), h("div.partitions", null, figures)),
+      pager(topic),
+    ),
+    h(
+      "div.stack",
+      null,
+      h("section.card", null, summary),
+      chart(written, topic.records, (value) => `${short(value)}/s`),
+      card(
+        "Groups",
+        readers && plural(readers.total, "group"),
+        loaded({ value: readers, error: null }, groups),
+      ),
+      card("Timeline", null, changes),
+    ),
+  );
+}
+
+/** @param {Readers} readers */
+function groups(readers) {
+  if (!readers.total) return empty("No group has committed an offset here.");
+  const more = readers.total - readers.groups.length;
+  const links = readers.groups.map(({ group }) => h("li", { key: group }, groupLink(group)));
+  return h("ul.names", null, links, more > 0 && h("li.muted", null, `and ${count(more)} more`));
+}

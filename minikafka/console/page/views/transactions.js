@@ -1,0 +1,59 @@
+// Open transactions, and the partitions whose last stable offset they hold back.
+
+import { address } from "../core/address.js";
+import { h } from "../core/dom.js";
+import { count, duration, plural } from "../core/format.js";
+import { live } from "../core/live.js";
+import { badge, card, heading, loaded, table, topicLink } from "../parts/panels.js";
+
+const MEANING = "A consumer with read_committed gets nothing from the last stable offset on.";
+
+export function transactionsView() {
+  /** @type {import("../core/live.js").Live<Transactions>} */
+  const transactions = live("transactions");
+  return [
+    heading("Transactions", MEANING),
+    loaded(transactions, (value) => [
+      card("Held back", null, holds(value)),
+      card("Open", plural(value.total, "transaction"), open(value)),
+    ]),
+  ];
+}
+
+/** @param {Transactions} transactions */
+function holds(transactions) {
+  return table(
+    ["Partition", "Held by", "#Last stable offset", "#High watermark", "#Offsets held"],
+    transactions.holds.map(({ topic, partition, lastStable, highWatermark, ...by }) => {
+      const href = address("record", { name: topic, partition, offset: lastStable });
+      const stranger = by.producer && badge("warn", `producer ${by.producer}, not listed as open`);
+      return [
+        `${topic}-${partition}`,
+        topicLink(topic, `${topic}-${partition}`),
+        by.transaction ?? stranger,
+        h("a", { href }, count(lastStable)),
+        count(highWatermark),
+        count(BigInt(highWatermark) - BigInt(lastStable)),
+      ];
+    }),
+    "No partition is held back.",
+  );
+}
+
+/** @param {Transactions} transactions */
+function open({ open: all, now }) {
+  return table(
+    ["Transactional id", "State", "Partitions", "#Producer id", "#Epoch", "#Open for", "#Timeout"],
+    all.map((each) => [
+      each.id,
+      each.id,
+      badge("info", each.state),
+      each.partitions,
+      each.producer,
+      each.epoch,
+      duration(now - each.started),
+      duration(each.timeoutMs),
+    ]),
+    "No transaction is open.",
+  );
+}

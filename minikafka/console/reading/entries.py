@@ -1,0 +1,69 @@
+"""A record together with what its batch says about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from http import HTTPStatus
+from typing import Final, NamedTuple
+
+from minikafka.console.asking import Refusal
+from minikafka.records.batch import BatchHeader
+from minikafka.records.errors import CorruptRecordError, MissingExtraError
+from minikafka.records.record import Record, decode_records
+from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredBatch, TopicPartition
+
+_DECOMPRESSED_MAX_BYTES: Final = 64 << 20
+_KEPT_BYTES: Final = 32 << 10
+"""Of a key or value in a list: enough to decode most, so that their beginning can be shown."""
+_KEPT_HEADERS: Final = 8
+
+
+class Entry(NamedTuple):
+    """`sizes` are those of the whole key and value; `record` may have only their beginnings."""
+
+    place: TopicPartition
+    record: Record
+    batch: BatchHeader
+    kind: str
+    sizes: tuple[int, int]
+    header_count: int
+
+    def contains(self, text: bytes) -> bool:
+        """Whether key, value or a header has this text, given in lower case; ASCII's is ignored."""
+        _, _, key, value, headers = self.record
+        parts = [key, value, *(part for name, own in headers for part in (name.encode(), own))]
+        return self.kind != "marker" and any(part and text in part.lower() for part in parts)
+
+    def shortened(self) -> Entry:
+        """As much as a list needs."""
+        offset, timestamp, key, value, headers = self.record
+        kept = tuple((name[:100], own and own[:100]) for name, own in headers[:_KEPT_HEADERS])
+        key, value = key and key[:_KEPT_BYTES], value and value[:_KEPT_BYTES]
+        return self._replace(record=Record(offset, timestamp, key, value, kept))
+
+
+def entries_of(place: TopicPartition, batch: StoredBatch) -> Iterator[Entry]:
+    """Raises CorruptData, also if the batch's codec is not installed."""
+    try:
+        records = decode_records(batch.data, _DECOMPRESSED_MAX_BYTES)
+    except (CorruptRecordError, MissingExtraError) as error:
+        raise CorruptData(f"the batch at offset {batch.header.base_offset}: {error}") from error
+    for record in records:
+        sizes = len(record.key or b""), len(record.value or b"")
+        yield Entry(place, record, batch.header, batch.kind, sizes, len(record.headers))
+
+
+async def read_entry(admin: Admin, place: TopicPartition, offset: int) -> Entry:
+    """The whole record at this offset. Raises Refusal, ClientError."""
+    try:
+        batches = await admin.read_batches(place, offset, max_bytes=1)
+    except BrokerError as error:
+        if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise
+        batches = []
+    for batch in batches:
+        for entry in entries_of(place, batch):
+            if entry.record.offset == offset:
+                return entry
+    text = f"There is no record at offset {offset}: it is not written yet, deleted or compacted."
+    raise Refusal(text, HTTPStatus.NOT_FOUND)

@@ -1,0 +1,156 @@
+"""Bytes as text for people. What does not fit its format falls back by itself, with the reason."""
+
+from __future__ import annotations
+
+import json
+import re
+import struct
+from codecs import getincrementaldecoder
+from typing import Final, Literal
+
+from minikafka.console.asking import Json, long
+from minikafka.console.reading.entries import Entry
+from minikafka.console.reading.registry import RegistryReader
+from minikafka.records.control import ControlType, decode_control_key
+from minikafka.records.errors import CorruptRecordError
+from minikafka_client.schema_registry import SchemaRegistry
+from minikafka_client.serializers import SerializationContext
+
+_NUMBERS: Final = {"int32": ">i", "int64": ">q", "double": ">d"}
+FORMATS: Final = ("", "text", "json", "hex", "registry", *_NUMBERS)
+"""The empty one detects text and JSON, and the framing of a registry if there is one."""
+
+_HEADERS_SHOWN: Final = 100
+_HEADER_CHARACTERS: Final = 1000
+_BINARY: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f\x7f]")
+_JSON_TOKEN: Final = re.compile(
+    r'"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}\[\],:]|[^\s{}\[\],:]+'
+)
+_MARKERS: Final[dict[int, str]] = {
+    ControlType.COMMIT: "The transaction is committed.",
+    ControlType.ABORT: "The transaction is aborted.",
+}
+
+
+class Presenter:
+    """Describes the records of one request; keys and values get at most `characters` each."""
+
+    def __init__(
+        self,
+        registry: SchemaRegistry | None,
+        characters: int,
+        key_format: str,
+        value_format: str,
+        headers_format: str,
+    ) -> None:
+        self._registry = None if registry is None else RegistryReader(registry)
+        self._characters = characters
+        self._formats = {"key": key_format, "value": value_format}
+        self._headers_format = headers_format
+
+    async def describe(self, entry: Entry) -> Json:
+        """For the page."""
+        record, batch = entry.record, entry.batch
+        is_marker = entry.kind == "marker"
+        return {
+            "partition": entry.place.partition,
+            "offset": long(record.offset),
+            "timestamp": long(record.timestamp),
+            "kind": entry.kind,
+            "producer": None if batch.producer_id < 0 else long(batch.producer_id),
+            "epoch": batch.partition_leader_epoch,
+            "key": None if is_marker else await self._part(entry, "key"),
+            "value": _marker(entry) if is_marker else await self._part(entry, "value"),
+            "headers": [
+                (name[:_HEADER_CHARACTERS], show(value, self._headers_format, _HEADER_CHARACTERS))
+                for name, value in record.headers[:_HEADERS_SHOWN]
+            ],
+            "headerCount": entry.header_count,
+        }
+
+    async def _part(self, entry: Entry, field: Literal["key", "value"]) -> Json | None:
+        data = entry.record.key if field == "key" else entry.record.value
+        size_bytes, wanted, note = entry.sizes[field == "value"], self._formats[field], ""
+        if data and self._registry and wanted in ("", "registry") and len(data) == size_bytes:
+            context = SerializationContext(entry.place.topic, field)
+            try:
+                decoded = await self._registry.decode(data, entry.record.headers, context)
+            except ValueError as error:
+                note = str(error)
+            else:
+                if decoded is not None:
+                    name, text = decoded
+                    return _shown(
+                        indented(text, self._characters), name, size_bytes, self._characters
+                    )
+                note = "It has no schema id." if wanted else ""
+        shown = show(data, wanted, self._characters, size_bytes)
+        return shown and shown | {"note": note or shown["note"]}
+
+
+def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) -> Json | None:
+    """`data` in a format; it may be only the beginning of `size_bytes`."""
+    if data is None:
+        return None
+    size_bytes, note = max(size_bytes, len(data)), ""
+    if layout := _NUMBERS.get(wanted):
+        if size_bytes == struct.calcsize(layout):
+            return _shown(str(struct.unpack(layout, data)[0]), wanted, size_bytes, characters)
+        note = f"Not {wanted}: it has {size_bytes} bytes."
+    elif wanted != "hex":
+        is_whole = size_bytes == len(data)
+        try:
+            text = getincrementaldecoder("utf-8")().decode(data, final=is_whole)
+        except UnicodeDecodeError:
+            note = "It is not UTF-8." if wanted else ""
+        else:
+            may_be_json = wanted == "json" or (not wanted and text.lstrip().startswith(("{", "[")))
+            if may_be_json and is_whole and _is_json(text):
+                return _shown(indented(text, characters), "JSON", size_bytes, characters)
+            if wanted or not _BINARY.search(text):
+                note = "It is not JSON." if wanted == "json" and is_whole else ""
+                return _shown(text, "text", size_bytes, characters, note)
+    return _shown(data[:characters].hex(" "), "hex", size_bytes, characters, note)
+
+
+def indented(document: str, characters: int) -> str:
+    """Valid JSON laid out until it has `characters`. As text: parsing would round numbers."""
+    pieces: list[str] = []
+    depth = length = 0
+    for token in _JSON_TOKEN.finditer(document):
+        text = token[0]
+        depth += (text in ("{", "[")) - (text in ("}", "]"))
+        line = "\n" + "  " * depth
+        laid_out = {"{": "{" + line, "[": "[" + line, ",": "," + line, ":": ": "}.get(text, text)
+        pieces.append(line + text if text in ("}", "]") else laid_out)
+        length += len(pieces[-1])
+        if length > characters:
+            break
+    return "".join(pieces)
+
+
+def _is_json(text: str) -> bool:
+    try:
+        json.loads(text, parse_int=len, parse_float=len, object_pairs_hook=len)  # keeps nothing
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def _shown(text: str, name: str, size_bytes: int, characters: int, note: str = "") -> Json:
+    is_cut = len(text) > characters
+    return {
+        "text": text[:characters],
+        "as": name,
+        "bytes": size_bytes,
+        "isCut": is_cut,
+        "note": note,
+    }
+
+
+def _marker(entry: Entry) -> Json:
+    try:
+        text = _MARKERS.get(decode_control_key(entry.record.key), "A control record.")
+    except CorruptRecordError as error:
+        text = str(error)
+    return _shown(text, "marker", entry.sizes[1], len(text))

@@ -1,0 +1,152 @@
+"""Reads several partitions from one end, merged by time, until a page is full.
+
+A log can only be read forwards, and its offsets have holes. So each partition is read by position
+between two known offsets, never by count or until a timeout.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from dataclasses import dataclass, field
+from typing import Final
+
+from minikafka.console.reading.entries import Entry, entries_of
+from minikafka.operations import Survey
+from minikafka.operations.topics import partition_name
+from minikafka.runtime.tasks import yield_to_loop
+from minikafka_client import ClientError, CorruptData, StoredBatch, TopicPartition
+
+PAGE_RECORDS: Final = 50
+_KEPT_RECORDS: Final = 400
+"""Of all partitions together, while they wait for their turn."""
+_FETCH_BYTES: Final = 256 << 10
+_SEARCH_BYTES: Final = 32 << 20
+_LONGEST_S: Final = 3.0
+
+
+@dataclass
+class Stretch:
+    """The offsets of a partition, from `start` up to `end`, that have not been handed out."""
+
+    place: TopicPartition
+    start: int
+    end: int
+
+    @property
+    def length(self) -> int:
+        """In offsets."""
+        return self.end - self.start
+
+    def advance(self, offset: int | None, *, is_forward: bool) -> None:
+        """Leave out what lies before this offset, or from it on when reading backwards."""
+        if offset is not None:
+            offset = min(max(offset, self.start), self.end)
+            self.start, self.end = (offset, self.end) if is_forward else (self.start, offset)
+
+
+@dataclass
+class _Reader:
+    """`found` waits for its turn; `unread` lies beyond it; `width` is for the next step back."""
+
+    stretch: Stretch
+    unread: Stretch
+    width: int
+    found: deque[Entry] = field(default_factory=deque)
+
+
+class Scan:
+    """One page. It moves the stretches past what it hands out or has searched in vain.
+
+    A partition that fails is a gap of the survey, and stays where it was.
+    """
+
+    def __init__(
+        self, survey: Survey, stretches: list[Stretch], search: str, is_forward: bool
+    ) -> None:
+        self._survey = survey
+        self._search = search.encode().lower()
+        self._is_forward = is_forward
+        filled = [each for each in stretches if each.length]
+        self._share = min(PAGE_RECORDS, _KEPT_RECORDS // max(1, len(filled)))
+        self._readers = [_Reader(s, Stretch(s.place, s.start, s.end), self._share) for s in filled]
+        self._read_bytes = 0
+        self._now_s = asyncio.get_running_loop().time
+
+    async def run(self) -> list[Entry]:
+        """The records, shortened; fewer than a page if a search has used up its bytes or time."""
+        page: list[Entry] = []
+        until_s = self._now_s() + _LONGEST_S
+        while len(page) < PAGE_RECORDS:
+            due = [each for each in self._readers if not each.found and each.unread.length]
+            is_spent = self._read_bytes > _SEARCH_BYTES or self._now_s() > until_s
+            if due and not (self._search and is_spent):
+                for reader in due:
+                    await self._fill(reader)
+            elif ready := [each for each in self._readers if each.found]:
+                choose = min if self._is_forward else max
+                page.append(
+                    choose(ready, key=lambda r: r.found[0].record.timestamp).found.popleft()
+                )
+            else:
+                break
+        for reader in self._readers:
+            self._move(reader.stretch, reader)
+        return page
+
+    def _move(self, stretch: Stretch, reader: _Reader) -> None:
+        if reader.found:
+            reached = reader.found[0].record.offset + (0 if self._is_forward else 1)
+        else:
+            reached = reader.unread.start if self._is_forward else reader.unread.end
+        stretch.advance(reached, is_forward=self._is_forward)
+
+    async def _fill(self, reader: _Reader) -> None:
+        """One fetch."""
+        unread = reader.unread
+        first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
+        try:
+            batches = await self._survey.admin.read_batches(
+                unread.place, first, max_bytes=_FETCH_BYTES, timeout_ms=4 * self._survey.timeout_ms
+            )
+        except ClientError as error:
+            self._survey.miss(partition_name(unread.place), error)
+            self._move(reader.stretch, reader)
+            self._readers.remove(reader)
+            return
+        self._read_bytes += sum(len(each.data) for each in batches)
+        reached = batches[-1].header.next_offset if batches else unread.end
+        inside = [each for each in batches if each.header.base_offset < unread.end]
+        if self._is_forward:
+            await self._take(reader, inside, beyond=reached)
+        elif reached < unread.end:
+            # Too wide: what matters lies behind what one fetch brings.
+            reader.width = max(1, (unread.end - reached) // 2)
+        else:
+            if 2 * sum(len(each.data) for each in inside) < _FETCH_BYTES:
+                reader.width *= 2
+            beyond = min(first, batches[0].header.base_offset) if batches else first
+            await self._take(reader, inside[::-1], beyond)
+
+    async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
+        """Keep the reader's share of what matches; if that is all of it, go on at `beyond`."""
+        unread, is_forward = reader.unread, self._is_forward
+        for batch in batches:
+            try:
+                entries = list(entries_of(unread.place, batch))
+            except CorruptData as error:
+                self._survey.miss(partition_name(unread.place), error)
+                continue
+            for entry in entries if is_forward else reversed(entries):
+                offset = entry.record.offset
+                if unread.start <= offset < unread.end and self._matches(entry):
+                    reader.found.append(entry.shortened())
+                    if len(reader.found) >= self._share:
+                        unread.advance(offset + is_forward, is_forward=is_forward)
+                        return
+            if batch.header.codec:
+                await yield_to_loop()
+        unread.advance(beyond, is_forward=is_forward)
+
+    def _matches(self, entry: Entry) -> bool:
+        return not self._search or entry.contains(self._search)

@@ -1,0 +1,55 @@
+"""The paths below `api/`. A GET never changes the cluster; everything that does is a POST."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Final
+
+from minikafka.console.asking import Arguments
+from minikafka.console.views import (
+    access,
+    cluster,
+    group_changes,
+    groups,
+    records,
+    topic_changes,
+    topics,
+    transactions,
+    writing,
+)
+from minikafka.console.watching.visit import Visit
+
+Handler = Callable[[Visit, Arguments], Awaitable[object]]
+"""Returns what JSON can hold, or for a file an async generator of its bytes."""
+
+VIEWS: Final[Mapping[str, Handler]] = {
+    "cluster": cluster.overview,
+    "health": cluster.health,
+    "rates": cluster.rates,
+    "topics": topics.listing,
+    "topics/sizes": topics.sizes,
+    "topic": topics.partitions,
+    "topic/configs": topics.configs,
+    "records": records.page,
+    "records/export": records.export,
+    "record": records.single,
+    "record/part": records.part,
+    "groups": groups.listing,
+    "groups/lags": groups.lags,
+    "group": groups.single,
+    "transactions": transactions.overview,
+    "access": access.listing,
+}
+
+CHANGES: Final[Mapping[str, Handler]] = {
+    "topic/create": topic_changes.create,
+    "topic/grow": topic_changes.grow,
+    "topic/configure": topic_changes.configure,
+    "topic/delete": topic_changes.delete,
+    "record/write": writing.write,
+    "record/resend": writing.resend,
+    "group/plan": group_changes.plan,
+    "group/reset": group_changes.reset,
+    "group/forget": group_changes.forget,
+    "group/delete": group_changes.delete,
+}

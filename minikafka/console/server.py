@@ -1,0 +1,170 @@
+"""The HTTP server: the page's files, and the answers to its requests."""
+
+from __future__ import annotations
+
+import json
+import socket
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final, Self
+from urllib.parse import urlencode
+
+from aiohttp import web
+from aiohttp.typedefs import Handler as WebHandler
+
+from minikafka import __version__
+from minikafka.console import guards
+from minikafka.console.asking import Arguments, Json, Refusal
+from minikafka.console.options import ConsoleOptions
+from minikafka.console.routes import CHANGES, VIEWS
+from minikafka.console.views.cluster import keep_history
+from minikafka.console.watching.visit import Visit, Visits
+from minikafka.console.what_if.director import Director
+from minikafka.operations import OperationError
+from minikafka.runtime.entropy import new_nonce
+from minikafka.testing.cluster import Cluster
+from minikafka_client import ClientError
+
+_PAGE: Final = Path(__file__).with_name("page")
+_CONTENT_TYPES: Final = {
+    ".html": "text/html",
+    ".js": "text/javascript",
+    ".css": "text/css",
+    ".svg": "image/svg+xml",
+}
+_BODY_MAX_BYTES: Final = 8 << 20
+
+
+class Console:
+    """Serves from `start` to `close`, or within `async with`; `url` is where, with the token.
+
+    With `breakable`, the test cluster that the options name, it offers What if.
+    """
+
+    url: str
+
+    def __init__(self, options: ConsoleOptions, breakable: Cluster | None = None) -> None:
+        self._options = options
+        self._token = options.token or (None if guards.is_loopback(options.host) else new_nonce())
+        self._visits = Visits(options)
+        self._director = None if breakable is None else Director(breakable)
+        self._views = {**VIEWS, "about": self._about}
+        self._changes = dict(CHANGES)
+        if self._director is not None:
+            self._views["what-if"] = self._director.view
+            self._changes |= self._director.changes
+        self._files = {
+            path.relative_to(_PAGE).as_posix(): (path.read_bytes(), _CONTENT_TYPES[path.suffix])
+            for path in _PAGE.rglob("*")
+            if path.suffix in _CONTENT_TYPES
+        }
+        application = web.Application(client_max_size=_BODY_MAX_BYTES, middlewares=[self._guard])
+        application.on_response_prepare.append(_add_headers)
+        application.router.add_get("/api/{path:.*}", self._answer, allow_head=False)
+        application.router.add_post("/api/{path:.*}", self._answer)
+        application.router.add_get("/{path:.*}", self._file)
+        self._runner = web.AppRunner(
+            application, access_log=None, handler_cancellation=True, shutdown_timeout=0.1
+        )
+
+    async def start(self) -> None:
+        """Listen; the cluster is not asked before a page does. Raises OSError, OverflowError."""
+        host = self._options.host
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        listener = socket.create_server((host, self._options.port), family=family)
+        await self._runner.setup()
+        await web.SockSite(self._runner, listener).start()
+        name = socket.gethostname() if host in ("", "0.0.0.0", "::") else host
+        self.url = f"http://{f'[{name}]' if ':' in name else name}:{listener.getsockname()[1]}/"
+        if self._token is not None:  # behind `#` it reaches no log of a proxy
+            self.url += f"#/cluster?{urlencode({'token': self._token})}"
+
+    async def close(self) -> None:
+        """Stop listening, end a scene that is playing, and disconnect."""
+        await self._runner.cleanup()
+        await self._visits.close()
+
+    async def __aenter__(self) -> Self:
+        await self.start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    @web.middleware
+    async def _guard(self, request: web.Request, handler: WebHandler) -> web.StreamResponse:
+        try:
+            guards.check_host(request.headers, self._token)
+            return await handler(request)
+        except Refusal as refusal:
+            return web.Response(status=refusal.status, text=str(refusal))
+        except OperationError as error:
+            return web.Response(status=HTTPStatus.CONFLICT, text=str(error))
+        except ClientError as error:
+            status = HTTPStatus.BAD_GATEWAY if error.retriable else HTTPStatus.CONFLICT
+            return web.Response(status=status, text=str(error))
+
+    async def _file(self, request: web.Request) -> web.Response:
+        found = self._files.get(request.match_info["path"] or "index.html")
+        if found is None:
+            raise Refusal("There is no such file.", HTTPStatus.NOT_FOUND)
+        return web.Response(body=found[0], content_type=found[1], charset="utf-8")
+
+    async def _answer(self, request: web.Request) -> web.StreamResponse:
+        guards.check_caller(request.headers, self._token)
+        is_change = request.method == "POST"
+        if is_change:
+            guards.check_change(request.content_type, read_only=self._options.read_only)
+        handler = (self._changes if is_change else self._views).get(request.match_info["path"])
+        if handler is None:
+            raise Refusal("There is no such request.", HTTPStatus.NOT_FOUND)
+        arguments = Arguments(await _body(request) if is_change else request.query)
+        with self._visits.join() as visit:
+            result = await handler(visit, arguments)
+            if is_change:
+                visit.readings.forget()
+            if isinstance(result, AsyncGenerator):
+                return await _send_file(request, result)
+        return web.json_response(result)
+
+    async def _about(self, visit: Visit, _: Arguments) -> Json:
+        """Every page asks this again and again, whatever it shows."""
+        keep_history(visit)
+        return {
+            "version": __version__,
+            "readOnly": self._options.read_only,
+            "whatIf": self._director is not None,
+            "registry": self._options.schema_registry is not None,
+        }
+
+
+async def _add_headers(_: web.Request, response: web.StreamResponse) -> None:
+    response.headers.update(guards.RESPONSE_HEADERS)
+
+
+async def _body(request: web.Request) -> object:
+    try:
+        return json.loads(await request.read())
+    except (ValueError, RecursionError):
+        raise Refusal("The body is not JSON.") from None
+
+
+async def _send_file(
+    request: web.Request, pieces: AsyncGenerator[bytes, None]
+) -> web.StreamResponse:
+    """The next piece is read when the browser has taken the last one."""
+    response = web.StreamResponse(headers={"Content-Disposition": "attachment"})
+    async with aclosing(pieces):
+        first = await anext(pieces, b"")  # its failure can still be told
+        await response.prepare(request)
+        await response.write(first)
+        try:
+            async for piece in pieces:
+                await response.write(piece)
+        except (Refusal, ClientError):
+            # Broken off, so that the browser does not keep a part for the whole.
+            if request.transport is not None:
+                request.transport.abort()
+    return response

@@ -1,0 +1,64 @@
+"""Users, rights and quotas as rows of text. Of a password the cluster tells only that it is set."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from minikafka.console.asking import Arguments, Json
+from minikafka.console.watching.readings import Question
+from minikafka.console.watching.visit import Visit
+from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
+
+_Rows = list[list[str]]
+
+
+async def _users(admin: Admin) -> _Rows:
+    users = await admin.describe_scram_credentials()
+    return [[user, name, str(count)] for user, own in users.items() for name, count in own.items()]
+
+
+async def _rights(admin: Admin) -> _Rows:
+    return [
+        [
+            acl.principal,
+            *(
+                each.name.lower().replace("_", " ")
+                for each in (acl.permission, acl.operation, acl.resource_type)
+            ),
+            acl.resource_name + (" (prefix)" if acl.pattern_type == PatternType.PREFIXED else ""),
+            acl.host,
+        ]
+        for acl in await admin.describe_acls()
+    ]
+
+
+async def _quotas(admin: Admin) -> _Rows:
+    return [
+        [
+            ", ".join(f"{k} {'(default)' if name is None else name}" for k, name in entity.items()),
+            quota,
+            f"{limit:,.0f}" if limit.is_integer() else f"{limit:,}",
+        ]
+        for entity, limits in await admin.describe_client_quotas()
+        for quota, limit in limits.items()
+    ]
+
+
+_KINDS: Final = {"users": _users, "rights": _rights, "quotas": _quotas}
+
+
+async def listing(visit: Visit, arguments: Arguments) -> Json:
+    """One page of one kind; `refusal` is the cluster's reason for telling none."""
+    kind = arguments.choice("kind", _KINDS)
+
+    async def ask() -> _Rows:
+        return sorted(await _KINDS[kind](await visit.admin()))
+
+    rows, refusal = [], None
+    try:
+        rows = await visit.readings.get(Question(kind, ask, lambda found: 2 + len(found) / 500))
+    except BrokerError as error:
+        is_open = error.code is ErrorCode.SECURITY_DISABLED
+        refusal = "No authorizer is set: everybody may do everything." if is_open else str(error)
+    shown, place = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
+    return {"rows": list(shown), **place, "refusal": refusal}

@@ -1,0 +1,38 @@
+"""Creating, growing, configuring and deleting a topic. What is not given is left to the broker."""
+
+from __future__ import annotations
+
+from minikafka.console.asking import INT16_MAX, INT32_MAX, Arguments, Refusal
+from minikafka.console.watching.visit import Visit
+from minikafka_client import NewTopic, ResourceType
+
+
+async def create(visit: Visit, arguments: Arguments) -> None:
+    """`configs` are lines of name=value."""
+    topic = NewTopic(
+        arguments.text("name"),
+        arguments.number_or("partitions", -1, 1, INT32_MAX),
+        arguments.number_or("replicas", -1, 1, INT16_MAX),
+        {key: value.strip() for key, value in arguments.pairs("configs")},
+    )
+    await (await visit.admin()).create_topic(topic)
+
+
+async def grow(visit: Visit, arguments: Arguments) -> None:
+    """To `partitions` in all."""
+    name, count = arguments.text("name"), arguments.number("partitions", 1, INT32_MAX)
+    await (await visit.admin()).create_partitions(name, count)
+
+
+async def configure(visit: Visit, arguments: Arguments) -> None:
+    """Set one config, or with null take it back; the others stay (KIP-339)."""
+    change = {arguments.text("key"): arguments.text_or_null("value")}
+    await (await visit.admin()).alter_configs(ResourceType.TOPIC, arguments.text("name"), change)
+
+
+async def delete(visit: Visit, arguments: Arguments) -> None:
+    """Only if `confirm` repeats its name."""
+    name = arguments.text("name")
+    if arguments.text("confirm", "") != name:
+        raise Refusal("That is not the topic's name.")
+    await (await visit.admin()).delete_topic(name)

@@ -1,0 +1,83 @@
+"""Open transactions, and which producer holds back the last stable offset of a partition."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from minikafka.console.asking import Arguments, Json, long
+from minikafka.console.watching.history import some_of
+from minikafka.console.watching.logs import leaders_marks
+from minikafka.console.watching.readings import Question
+from minikafka.console.watching.topology import Topology
+from minikafka.console.watching.visit import Visit, sentences
+from minikafka.operations import Survey
+from minikafka.operations.topics import partition_name
+from minikafka.operations.transactions import describe_transactions, list_transactions
+from minikafka_client import LogMark, TransactionDescription
+
+_OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
+_SHOWN: Final = 50
+_PARTITIONS_A_SECOND: Final = 200
+
+
+async def overview(visit: Visit, _: Arguments) -> Json:
+    """All partitions are looked at: no coordinator knows of a hanging transaction (KIP-664)."""
+    topology = await visit.topology()
+
+    async def ask() -> Json:
+        survey = await visit.survey()
+        listed = await list_transactions(survey, states=_OPEN)
+        names = {each.producer_id: each.transactional_id for each in listed}
+        described = await describe_transactions(survey, [*names.values()][:_SHOWN], if_exists=True)
+        return {
+            "open": [_transaction(each) for each in described if each.state in _OPEN],
+            "total": len(names),
+            "holds": await _holds(visit, survey, topology, names),
+            "missing": sentences(survey.gaps),
+        }
+
+    def good_for_s(found: Json) -> float:
+        described = len(found["open"]) + len(found["holds"])
+        return 0.5 + described / 10 + len(topology.partitions) / _PARTITIONS_A_SECOND
+
+    found = await visit.readings.get(Question("transactions", ask, good_for_s))
+    return found | {"now": visit.now_ms()}
+
+
+def _transaction(transaction: TransactionDescription) -> Json:
+    return {
+        "id": transaction.transactional_id,
+        "state": transaction.state,
+        "producer": long(transaction.producer_id),
+        "epoch": transaction.producer_epoch,
+        "started": transaction.start_time_ms,
+        "timeoutMs": transaction.timeout_ms,
+        "partitions": some_of([partition_name(each) for each in sorted(transaction.partitions)]),
+    }
+
+
+async def _holds(
+    visit: Visit, survey: Survey, topology: Topology, names: dict[int, str]
+) -> list[Json]:
+    highs = await leaders_marks(visit, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
+    stables = await leaders_marks(visit, topology, [*highs], LogMark.LAST_STABLE)
+    held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
+    places = [place for _, place in held[:_SHOWN]]
+    producers = await survey.each(
+        places, partition_name, lambda p, ms: survey.admin.describe_producers(p, timeout_ms=ms)
+    )
+    holds = []
+    for place in places:
+        by_start = {p.transaction_start_offset: p.producer_id for p in producers.get(place, ())}
+        holder = by_start.get(stables[place])
+        holds.append(
+            {
+                "topic": place.topic,
+                "partition": place.partition,
+                "lastStable": long(stables[place]),
+                "highWatermark": long(highs[place]),
+                "producer": long(holder),
+                "transaction": None if holder is None else names.get(holder),
+            }
+        )
+    return holds

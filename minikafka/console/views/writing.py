@@ -1,0 +1,59 @@
+"""Writing a record from a form, and sending one again."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from minikafka.console.asking import INT32_MAX, Arguments, Json, Refusal, long
+from minikafka.console.views.records import named_entry
+from minikafka.console.watching.visit import Visit
+from minikafka.records.record import Record
+from minikafka_client import Producer
+
+_WIDTHS: Final = {"int32": 4, "int64": 8}
+_DELIVERY_TIMEOUT_MS: Final = 15_000
+
+
+async def write(visit: Visit, arguments: Arguments) -> Json:
+    """`keyAs` and `valueAs` say what the texts stand for; headers are lines of name=value."""
+    headers = tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
+    record = Record(-1, -1, _bytes(arguments, "key"), _bytes(arguments, "value"), headers)
+    partition = arguments.number_or("partition", None, most=INT32_MAX)
+    return await _send(visit, arguments.text("name"), partition, record)
+
+
+async def resend(visit: Visit, arguments: Arguments) -> Json:
+    """Copy key, value and headers to the topic `to`; in its own topic, to the same partition."""
+    entry, topic = await named_entry(visit, arguments), arguments.text("to")
+    if entry.kind == "marker":
+        raise Refusal("A marker is the coordinator's, and cannot be sent.")
+    partition = entry.place.partition if topic == entry.place.topic else None
+    return await _send(visit, topic, partition, entry.record)
+
+
+def _bytes(arguments: Arguments, name: str) -> bytes | None:
+    kind = arguments.choice(f"{name}As", ("text", "hex", "null", *_WIDTHS), "text")
+    if kind == "null":
+        return None
+    if width := _WIDTHS.get(kind):
+        limit = 1 << 8 * width - 1
+        return arguments.number(name, -limit, limit - 1).to_bytes(width, signed=True)
+    text = arguments.text(name)
+    try:
+        return bytes.fromhex(text) if kind == "hex" else text.encode()
+    except ValueError:
+        raise Refusal(f"The {name} is not hex: pairs of digits, such as 00 ff.") from None
+
+
+async def _send(visit: Visit, topic: str, partition: int | None, record: Record) -> Json:
+    partitions = (await visit.topology()).topic(topic).partitions
+    if partition is not None and partition not in partitions:
+        raise Refusal(f"{topic} has the partitions 0 to {len(partitions) - 1}.")
+    producer: Producer = Producer(
+        visit.options.bootstrap, delivery_timeout_ms=_DELIVERY_TIMEOUT_MS, **visit.connection()
+    )
+    async with producer:
+        sent = await producer.send(
+            topic, record.value, key=record.key, headers=record.headers, partition=partition
+        )
+    return {"partition": sent.partition, "offset": long(sent.offset)}

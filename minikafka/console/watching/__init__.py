@@ -1,0 +1,1 @@
+"""Asks the cluster while a page is open, no more often than needed, and remembers what changed."""

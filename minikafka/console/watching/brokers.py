@@ -1,0 +1,70 @@
+"""Asks several brokers at once, so that one that hangs does not stop the picture."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Any, Final, TypeVar
+
+from minikafka.runtime.tasks import Scope
+from minikafka_client import BrokerError, ClientError
+
+T = TypeVar("T")
+
+_PATIENCE_S: Final = 1.0
+_HEAD_START_S: Final = 0.3
+
+
+class BrokerCalls:
+    """Owns which brokers are silent. Such a broker is still asked, but not waited for."""
+
+    def __init__(self, scope: Scope) -> None:
+        self._scope = scope
+        self.silent: dict[int, asyncio.Task[Any]] = {}
+        """The call that shows whether the broker answers again."""
+
+    async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
+        """What these brokers answer within a second."""
+        found: dict[int, T] = {}
+
+        async def ask(broker: int) -> None:
+            try:
+                found[broker] = await call(broker)
+            except ClientError as error:
+                if not isinstance(error, BrokerError):
+                    self.silent[broker] = tasks[broker]
+                    return
+            self.silent.pop(broker, None)
+
+        due = [each for each in ids if each not in self.silent or self.silent[each].done()]
+        tasks = {broker: self._scope.spawn(ask(broker), f"broker {broker}") for broker in due}
+        awaited = [task for broker, task in tasks.items() if broker not in self.silent]
+        self.silent |= {broker: tasks[broker] for broker in due if broker in self.silent}
+        if awaited:
+            await asyncio.wait(awaited, timeout=_PATIENCE_S)
+        self.silent |= {broker: task for broker, task in tasks.items() if not task.done()}
+        return dict(found)
+
+    async def first(self, ids: Sequence[int], call: Callable[[int], Awaitable[T]]) -> tuple[int, T]:
+        """The first broker that answers, and its answer. Raises the last ClientError.
+
+        The others are asked only if the first of `ids` fails or hesitates.
+        """
+        answers: list[tuple[int, T]] = []
+        errors: list[ClientError] = []
+
+        async def ask(broker: int) -> None:
+            try:
+                answers.append((broker, await call(broker)))
+            except ClientError as error:
+                errors.append(error)
+
+        pending = {self._scope.spawn(ask(ids[0]), f"broker {ids[0]}")}
+        _, pending = await asyncio.wait(pending, timeout=_HEAD_START_S)
+        if not answers:
+            pending |= {self._scope.spawn(ask(each), f"broker {each}") for each in ids[1:]}
+        while pending and not answers:
+            _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+        if not answers:
+            raise errors[-1]
+        return answers[0]

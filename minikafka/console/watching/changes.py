@@ -1,0 +1,93 @@
+"""What has happened between two topologies, in Kafka's words, and why such things happen."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from minikafka.console.watching.history import Happening, Tone
+from minikafka.console.watching.topology import Topology
+from minikafka.operations.topics import partition_name
+from minikafka_client import PartitionInfo
+
+_FENCED: Final = (
+    "It has shut down, or the controller no longer hears from it. A fenced broker leads nothing, "
+    "and clients are not sent to it."
+)
+_UNFENCED: Final = "It sends heartbeats to the controller again, and has caught up on the metadata."
+_ELECTED: Final = (
+    "A majority of the voters has elected it, as its metadata log is as new as theirs."
+)
+_NO_CONTROLLER: Final = (
+    "An election needs a majority of the voters. Until then no leader and no ISR can change; "
+    "leaders that are alive go on serving."
+)
+_CLEAN: Final = (
+    "The controller has chosen a replica that has every committed record, and raised the leader "
+    "epoch, by which the former leader is refused."
+)
+_NOT_FROM_ISR: Final = (
+    "It was not in the ISR when last seen. If this was an unclean election, the committed records "
+    "that it lacks are lost."
+)
+_OFFLINE: Final = "No replica that is known to have every committed record is alive."
+_SHRUNK: Final = (
+    "Its broker was fenced, or it has not caught up with the leader for replica.lag.time.max.ms. "
+    "The high watermark no longer waits for it."
+)
+_EXPANDED: Final = "It has fetched from the leader up to the high watermark."
+
+_Change = tuple[Tone, str, str]
+"""Tone, text with `{}` for the partitions, reason."""
+
+
+def changes_between(old: Topology, new: Topology) -> Iterator[Happening]:
+    """Causes before their effects; partitions to which the same has happened are told together."""
+    yield from _of_the_quorum(old, new)
+    for broker in sorted(set(old.live) - set(new.live)):
+        yield Happening("bad", f"Broker {broker} is fenced.", _FENCED)
+    for broker in sorted(set(new.live) - set(old.live)):
+        yield Happening("good", f"Broker {broker} is unfenced.", _UNFENCED)
+    ids = [{(name, each.topic_id) for name, each in side.topics.items()} for side in (old, new)]
+    for verb, topics in (("deleted", ids[0] - ids[1]), ("created", ids[1] - ids[0])):
+        if topics:
+            text = f"Topic{'s' if len(topics) > 1 else ''} {verb}: {{}}."
+            yield Happening("info", text, "", {name: [name] for name, _ in topics})
+    lasting = {name for name, _ in ids[0] & ids[1]}
+    alike: dict[_Change, dict[str, list[str]]] = {}
+    for place, now in new.partitions.items():
+        if place.topic in lasting and (before := old.partitions.get(place)) != now:
+            for change in _of_a_partition(before, now):
+                subjects = alike.setdefault(change, {})
+                subjects.setdefault(place.topic, []).append(partition_name(place))
+    for change, subjects in alike.items():
+        yield Happening(*change, subjects)
+
+
+def _of_the_quorum(old: Topology, new: Topology) -> Iterator[Happening]:
+    before, now = old.quorum, new.quorum
+    if now is None:
+        if before is not None:
+            yield Happening("bad", "No active controller answers.", _NO_CONTROLLER)
+    elif before is None or before.leader_epoch != now.leader_epoch:
+        text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
+        yield Happening("info", text, _ELECTED)
+
+
+def _of_a_partition(old: PartitionInfo | None, new: PartitionInfo) -> Iterator[_Change]:
+    if old is None:
+        yield "info", "Added: {}.", ""
+        return
+    if set(old.replicas) != set(new.replicas):
+        yield "info", "Other replicas are assigned to {}.", ""
+    for broker in sorted(set(old.isr) - set(new.isr)):
+        yield "warn", f"Broker {broker} has left the ISR of {{}}.", _SHRUNK
+    if new.leader != old.leader:
+        if new.leader < 0:
+            yield "bad", "No leader for {}.", _OFFLINE
+        elif new.leader in old.isr:
+            yield "info", f"Broker {new.leader} now leads {{}}.", _CLEAN
+        else:
+            yield "warn", f"Broker {new.leader} now leads {{}}.", _NOT_FROM_ISR
+    for broker in sorted(set(new.isr) - set(old.isr) - {new.leader}):
+        yield "good", f"Broker {broker} has joined the ISR of {{}}.", _EXPANDED

@@ -1,0 +1,110 @@
+"""Where logs end and how large they are."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from minikafka.console.asking import Json, long
+from minikafka.console.watching.readings import Question
+from minikafka.console.watching.topology import Topology
+from minikafka.console.watching.visit import Visit
+from minikafka.operations import log_dirs, topic_sizes
+from minikafka_client import LogMark, PartitionInfo, TopicPartition
+
+_TIMEOUT_MS: Final = 3000
+_REPLICAS_A_SECOND: Final = 400
+"""Of which brokers are asked the size, and as many for their end. See ADR 46."""
+
+
+class Sizes(NamedTuple):
+    """In bytes; a replica is (broker, partition). What has not been told is left out."""
+
+    of_replicas: Mapping[tuple[int, TopicPartition], int]
+    of_topics: Mapping[str, int]
+    of_brokers: Mapping[int, int]
+    every_s: float
+
+
+async def marks_of(
+    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+) -> dict[tuple[int, TopicPartition], int]:
+    """The log end of each replica, or another mark of each leader, by (broker, partition)."""
+    admin = await visit.admin("offsets")
+    shares: dict[int, list[TopicPartition]] = {}
+    for place in places:
+        partition = topology.partitions[place]
+        for broker in partition.replicas if mark is LogMark.LOG_END else (partition.leader,):
+            shares.setdefault(broker, []).append(place)
+    answers = await visit.calls.each(
+        (broker for broker in shares if broker in topology.live),
+        lambda node: admin.list_replica_offsets(node, shares[node], mark, timeout_ms=_TIMEOUT_MS),
+    )
+    return {(broker, p): offset for broker, told in answers.items() for p, offset in told.items()}
+
+
+async def leaders_marks(
+    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+) -> dict[TopicPartition, int]:
+    """A mark other than the log end, of the partitions whose leaders tell it."""
+    return {p: offset for (_, p), offset in (await marks_of(visit, topology, places, mark)).items()}
+
+
+async def describe_partitions(
+    visit: Visit, topology: Topology, places: Sequence[TopicPartition], sizes: Sizes | None
+) -> list[Json]:
+    """Partitions with all their marks, for the page."""
+    # The later a mark is read, the further it is. So the last stable offset is read after the
+    # high watermark, or it would seem held back; and log ends last, or they would seem short.
+    starts = await leaders_marks(visit, topology, places, LogMark.LOG_START)
+    highs = await leaders_marks(visit, topology, places, LogMark.HIGH_WATERMARK)
+    stables = await leaders_marks(visit, topology, places, LogMark.LAST_STABLE)
+    ends = await marks_of(visit, topology, places, LogMark.LOG_END)
+
+    def describe(place: TopicPartition, partition: PartitionInfo) -> Json:
+        high, stable = highs.get(place), stables.get(place)
+        return {
+            "number": place.partition,
+            "leader": partition.leader,
+            "epoch": partition.leader_epoch,
+            "logStart": long(starts.get(place)),
+            "highWatermark": long(high),
+            "lastStable": None if high is None or stable is None else long(min(high, stable)),
+            "replicas": [
+                {
+                    "broker": broker,
+                    "inSync": broker in partition.isr,
+                    "logEnd": long(ends.get((broker, place))),
+                    "bytes": sizes and long(sizes.of_replicas.get((broker, place))),
+                }
+                for broker in partition.replicas
+            ],
+        }
+
+    return [describe(place, topology.partitions[place]) for place in places]
+
+
+def sizes_question(visit: Visit) -> Question[Sizes]:
+    """The sizes of all logs. Each answer adds a point to the cluster's rates."""
+
+    async def ask() -> Sizes:
+        topology = await visit.topology()
+        every_s = max(2, topology.replica_counts.total() / _REPLICAS_A_SECOND)
+        ends = await leaders_marks(visit, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
+        visit.history.records.add(visit.now_ms(), ends, every_s)
+        directories = await log_dirs(await visit.survey())
+        replicas = {
+            (broker, place): replica.size_bytes
+            for broker, own in directories.items()
+            for directory in own
+            for place, replica in directory.replicas.items()
+        }
+        visit.history.bytes.add(visit.now_ms(), replicas, every_s)
+        brokers = Counter(dict.fromkeys(directories, 0))
+        for (broker, _), size_bytes in replicas.items():
+            brokers[broker] += size_bytes
+        topics = {each.topic: each.size_bytes for each in topic_sizes(directories)}
+        return Sizes(replicas, topics, brokers, every_s)
+
+    return Question("sizes", ask, lambda sizes: sizes.every_s, outlives_changes=True)

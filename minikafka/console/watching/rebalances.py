@@ -1,0 +1,65 @@
+"""A group's rebalances step by step, from the differences between two descriptions of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from minikafka.console.watching.history import Happening, Series, Timeline, some_of
+from minikafka.operations.topics import partition_name
+from minikafka_client import GroupDescription, MemberDescription
+
+_STATES: Final = {
+    "PreparingRebalance": "The coordinator waits for every member to join again.",
+    "CompletingRebalance": "All have joined; the group's leader now assigns the partitions.",
+    "Assigning": "Members or topics have changed, and the coordinator computes a new assignment.",
+    "Reconciling": "A partition goes to its new member only when the old one has given it up.",
+    "NotReady": "Topics of the topology are missing, or do not fit it.",
+    "Stable": "Every member has what is assigned to it.",
+    "Empty": "It has no members. Its offsets are kept.",
+}
+_WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
+"""In these states the coordinator of a classic group does not tell who owns what."""
+_MEMBERS_TOLD: Final = 20
+
+
+class GroupHistory:
+    """Owns a group's lag over time, its timeline, and what it was last seen as."""
+
+    def __init__(self) -> None:
+        self.lags = Series()
+        self.timeline = Timeline()
+        self._last: GroupDescription | None = None
+        self._owned: dict[str, list[str]] = {}
+
+    def look(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
+        """Note what has changed since the last look."""
+        owned = self._owned
+        if group.state not in _WITHOUT_ASSIGNMENTS:
+            owned = {m.member_id: list(map(partition_name, m.assignment)) for m in group.members}
+        steps = [] if self._last is None else list(self._steps(self._last, group, owned))
+        self.timeline.look(at_ms, steps, every_s)
+        self._last, self._owned = group, owned
+
+    def _steps(
+        self, old: GroupDescription, new: GroupDescription, owned: dict[str, list[str]]
+    ) -> Iterator[Happening]:
+        before, now = ({m.member_id: _name(m) for m in each.members} for each in (old, new))
+        if left := [name for member, name in before.items() if member not in now]:
+            why = "It has said goodbye, or its session has timed out."
+            yield Happening("warn", f"Left: {some_of(left)}.", why)
+        if joined := [name for member, name in now.items() if member not in before]:
+            yield Happening("info", f"Joined: {some_of(joined)}.")
+        state = Happening("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
+        if new.state not in (old.state, "Stable"):
+            yield state
+        for verb, has, had in (("gave up", self._owned, owned), ("was given", owned, self._owned)):
+            moves = {m: sorted({*has.get(m, ())} - {*had.get(m, ())}) for m in now}
+            told = [f"{now[m]} {verb} {some_of(places)}." for m, places in moves.items() if places]
+            yield from (Happening("info", text) for text in told[:_MEMBERS_TOLD])
+        if new.state == "Stable" != old.state:
+            yield state._replace(tone="good")
+
+
+def _name(member: MemberDescription) -> str:
+    return member.instance_id or member.client_id or member.member_id

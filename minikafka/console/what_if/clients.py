@@ -1,0 +1,157 @@
+"""The producers and consumers of a scene, and what they have seen."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from itertools import count
+from typing import Any, Final, Literal
+
+from minikafka.console.watching.visit import Visit
+from minikafka_client import BrokerError, ClientError, Consumer, ErrorCode, Producer
+
+Acks = Literal["all", 1]
+
+_LOAD_INTERVAL_S: Final = 0.15
+_QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms": 2000}
+
+
+@dataclass
+class Letter:
+    """A record that a scene follows by name: waiting, acknowledged, refused, and later lost."""
+
+    name: str
+    acks: Acks
+    state: str = "waiting"
+    offset: int | None = None
+    is_read: bool = False
+
+
+@dataclass
+class Load:
+    """Counts of records."""
+
+    acknowledged: int = 0
+    waiting: int = 0
+    failed: int = 0
+    read: int = 0
+
+
+class Clients:
+    """Owns the clients of one topic and their tasks, from their making until `close`."""
+
+    def __init__(self, visit: Visit, topic: str) -> None:
+        self.letters: dict[str, Letter] = {}
+        self.load: Load | None = None
+        self.has_reader = False
+        self._visit = visit
+        self._topic = topic
+        self._open = AsyncExitStack()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._groups: list[str] = []
+
+    async def producer(self, acks: Acks, delivery_timeout_ms: float = 60_000) -> Producer:
+        """One that is connected."""
+        options = self._visit.connection(f"acks-{acks}") | _QUICK
+        made: Producer = Producer(
+            self._visit.options.bootstrap,
+            acks=acks,
+            delivery_timeout_ms=delivery_timeout_ms,
+            **options,
+        )
+        return await self._open.enter_async_context(made)
+
+    async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
+        """One that reads the topic from its start; the group's name begins with the topic's."""
+        if group is not None:
+            group = f"{self._topic}-{group}"
+            self._groups += [] if group in self._groups else [group]
+        options = self._visit.connection(name) | _QUICK | more
+        made: Consumer = Consumer(
+            self._visit.options.bootstrap, self._topic, group=group, start="earliest", **options
+        )
+        return await self._open.enter_async_context(made)
+
+    def send(self, producer: Producer, acks: Acks, *names: str) -> list[Letter]:
+        """Send a letter of each name, without waiting for its fate."""
+
+        async def deliver(letter: Letter) -> None:
+            try:
+                sent = await producer.send(self._topic, letter.name.encode(), partition=0)
+                letter.state, letter.offset = "acknowledged", sent.offset
+            except ClientError:
+                letter.state = "refused"
+
+        for name in names:
+            self.letters[name] = Letter(name, acks)
+            self._spawn(deliver(self.letters[name]))
+        return [self.letters[name] for name in names]
+
+    async def read_letters(self) -> None:
+        """From now on a consumer marks the letters that it gets."""
+        consumer, self.has_reader = await self.consumer("reader"), True
+
+        async def read() -> None:
+            async for record in consumer:
+                if letter := self.letters.get((record.value or b"").decode(errors="replace")):
+                    letter.is_read = True
+
+        self._spawn(read())
+
+    async def start_load(self, partition_count: int) -> Load:
+        """A few records a second with acks=all, to each partition in turn, and a group for them."""
+        load = self.load = Load()
+        producer = await self.producer("all", delivery_timeout_ms=20_000)
+        consumer = await self.consumer("reader", "readers", auto_commit_ms=500)
+
+        async def deliver(number: int) -> None:
+            load.waiting += 1
+            try:
+                value = b'{"order": %d}' % number
+                await producer.send(self._topic, value, partition=number % partition_count)
+                load.acknowledged += 1
+            except ClientError:
+                load.failed += 1
+            load.waiting -= 1
+
+        async def write() -> None:
+            for number in count():
+                self._spawn(deliver(number))
+                await asyncio.sleep(_LOAD_INTERVAL_S)
+
+        async def read() -> None:
+            while consumer.failure is None:
+                try:
+                    async for _ in consumer:
+                        load.read += 1
+                except ClientError:  # the cluster is being broken: the count shows it
+                    await asyncio.sleep(1)
+
+        self._spawn(write())
+        self._spawn(read())
+        return load
+
+    async def stop(self) -> None:
+        """No more records are sent or read."""
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+
+    async def close(self) -> None:
+        """Leave the groups and delete them. Raises ClientError."""
+        await self._open.aclose()
+        admin = await self._visit.admin()
+        for group in self._groups:
+            try:
+                await admin.delete_group(group)
+            except BrokerError as error:
+                if error.code is not ErrorCode.GROUP_ID_NOT_FOUND:
+                    raise
+
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
+        task = self._visit.scope.spawn(work, "client of a scene")
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)

@@ -1,0 +1,102 @@
+"""The faults that a scene has begun, and no others: a test may have its own."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from minikafka.runtime.tasks import Scope
+from minikafka.testing.active_faults import Fault
+from minikafka.testing.awaitable import in_thread
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.errors import ClusterError
+
+HARMS: Final = {
+    "stop": (
+        "stopped",
+        "A controlled shutdown: it has the controller move its leaderships away before it goes.",
+    ),
+    "kill": (
+        "killed",
+        "Its process ends without a word. minikafka's controller notices the closed connection at "
+        "once; Apache Kafka's waits for broker.session.timeout.ms.",
+    ),
+    "pause": (
+        "paused",
+        "As in a long garbage collection, connections stay open and nothing is answered. Only "
+        "missing heartbeats tell, after broker.session.timeout.ms.",
+    ),
+    "cut": (
+        "cut off",
+        "Clients reach it, other nodes do not. It may go on believing that it leads, but without "
+        "its followers it commits nothing.",
+    ),
+}
+"""For each way to harm a node: what the node then is, and what that means."""
+
+
+class Damage:
+    """Owns the faults, by node or by link; `labels` says what has been done to each node.
+
+    Every method raises ClusterError, and is carried out even if its caller is cancelled.
+    """
+
+    def __init__(self, cluster: Cluster, scope: Scope) -> None:
+        self.labels: dict[int, str] = {}
+        self._cluster = cluster
+        self._scope = scope
+        self._faults: dict[int | tuple[int, int], Fault] = {}
+        self._in_turn = asyncio.Lock()
+
+    async def harm(self, node: int, how: str) -> None:
+        """One of `HARMS`, unless the node is harmed already."""
+        faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
+        begin: Callable[[int], Fault] = {
+            "stop": faults.stop,
+            "kill": faults.kill,
+            "pause": faults.pause,
+            "cut": lambda node: faults.cut(node, peers=others),
+        }[how]
+        if node not in self.labels:
+            self.labels[node] = HARMS[how][0]
+            await self._begin(node, lambda: begin(node))
+
+    async def hold(self, leader: int, follower: int) -> None:
+        """Nothing passes between these two until `heal((leader, follower))`."""
+        await self._begin(
+            (leader, follower), lambda: self._cluster.faults.cut(leader, peers=follower)
+        )
+
+    async def heal(self, *keys: int | tuple[int, int]) -> None:
+        """End these faults. After the cluster's last one, all replicas are in sync."""
+
+        def end() -> None:
+            for key in keys:
+                fault = self._faults.pop(key, None)
+                if isinstance(key, int):
+                    self.labels.pop(key, None)
+                if fault is not None:
+                    fault.end()
+
+        await self._carry_out(end)
+
+    async def heal_all(self) -> None:
+        """Also what is just being begun."""
+        await self._carry_out(lambda: None)
+        await self.heal(*self._faults)
+
+    async def _begin(self, key: int | tuple[int, int], begin: Callable[[], Fault]) -> None:
+        await self._carry_out(lambda: self._faults.update({key: begin()}))
+
+    async def _carry_out(self, call: Callable[[], None]) -> None:
+        async def work() -> ClusterError | None:
+            async with self._in_turn:
+                try:
+                    await in_thread(call)
+                except ClusterError as error:
+                    return error
+            return None
+
+        if (error := await asyncio.shield(self._scope.spawn(work(), "fault"))) is not None:
+            raise error

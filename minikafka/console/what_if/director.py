@@ -1,0 +1,175 @@
+"""Plays one scene at a time, a step whenever a page asks for the next."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import aclosing
+from http import HTTPStatus
+
+from minikafka.console.asking import INT32_MAX, Arguments, Json, Refusal
+from minikafka.console.routes import Handler
+from minikafka.console.watching.visit import Visit
+from minikafka.console.what_if.damage import HARMS
+from minikafka.console.what_if.glossary import Term, new_terms
+from minikafka.console.what_if.scenes import FREE_PLAY, SCENES
+from minikafka.console.what_if.script import Scene, Step
+from minikafka.console.what_if.stage import Stage
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.errors import ClusterError
+from minikafka_client import ClientError
+
+logger = logging.getLogger("minikafka.console")
+
+
+class _Performance:
+    """A scene that has begun, and the step that it stands at."""
+
+    def __init__(self, visit: Visit, scene: Scene, stage: Stage) -> None:
+        self.visit = visit
+        self.scene = scene
+        self.stage = stage
+        self.number = 0
+        self.step: Step | None = None
+        self.terms: list[Term] = []
+        self.known: set[Term] = set()
+        new_terms(scene.prologue, self.known)
+        self.failure: str | None = None
+        self.going_on = asyncio.Event()
+        self.going_on.set()
+        self.timeline_start = visit.history.timeline.count
+        self.task = visit.scope.spawn(self._play(), scene.name)
+
+    async def _play(self) -> None:
+        try:
+            async with aclosing(self.scene.play(self.stage)) as steps:
+                async for step in steps:
+                    self.number, self.step = self.number + 1, step
+                    self.terms = new_terms(f"{step.title} {step.text} {step.next}", self.known)
+                    self.going_on.clear()
+                    await self.going_on.wait()
+        except (Refusal, ClientError, ClusterError) as error:
+            self.failure = str(error)
+
+    async def describe(self) -> Json:
+        step, is_busy = self.step, self.going_on.is_set()
+        number, terms, known = self.number, self.terms, sorted(t.name for t in self.known)
+        picture = (step and step.still) or await self.stage.picture()
+        return {
+            "name": self.scene.name,
+            "title": self.scene.title,
+            "answer": f"docs/answers/{self.scene.answer}.md",
+            "step": step
+            and {
+                "number": number,
+                "title": step.title,
+                "text": " ".join(step.text.split()),
+                "terms": [(term.name, term.meaning) for term in terms],
+                "next": step.next,
+                "isStill": step.still is not None,
+            },
+            "known": known,
+            "isBusy": is_busy,
+            "failure": self.failure,
+            "picture": picture,
+            "timeline": self.visit.history.timeline.shown(self.stage.topic, self.timeline_start),
+        }
+
+
+class Director:
+    """Owns the scene that is playing. It ends with the visit, if nobody has ended it before."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._playing: _Performance | None = None
+        self._in_turn = asyncio.Lock()
+        self._visit: Visit | None = None
+        self._programme = [
+            {
+                "name": scene.name,
+                "title": scene.title,
+                "summary": scene.summary,
+                "brokers": scene.brokers,
+                "terms": [(term.name, term.meaning) for term in new_terms(scene.prologue, set())],
+            }
+            for scene in SCENES.values()
+        ]
+        self.changes: dict[str, Handler] = {
+            "what-if/begin": self._begin,
+            "what-if/next": self._next,
+            "what-if/end": self._end,
+            "what-if/fault": self._fault,
+            "what-if/heal": self._heal,
+        }
+
+    async def view(self, _visit: Visit, _: Arguments) -> Json:
+        """The scenes, and the one that is playing."""
+        return {
+            "scenes": self._programme,
+            "brokers": len(self._cluster.addresses),
+            "playing": self._playing and await self._playing.describe(),
+        }
+
+    async def _begin(self, visit: Visit, arguments: Arguments) -> None:
+        scene = SCENES[arguments.choice("name", SCENES)]
+        if len(self._cluster.addresses) < scene.brokers:
+            raise Refusal(f"This scene needs {scene.brokers} brokers.")
+        await self._end(visit, arguments)
+        async with self._in_turn:
+            if self._playing is None:  # else another page has been quicker
+                stage = Stage(visit, self._cluster, await visit.look())
+                self._playing = _Performance(visit, scene, stage)
+        if self._visit is not visit:
+            self._visit = visit
+            visit.until_the_end.push_async_callback(self._tidy_up, visit)
+
+    async def _next(self, _: Visit, arguments: Arguments) -> None:
+        """`after` is the step that the page shows, so a second click skips nothing."""
+        playing, after = self._playing, arguments.number("after")
+        if playing and playing.number == after and playing.step and playing.step.next:
+            playing.going_on.set()
+
+    async def _end(self, visit: Visit, _: Arguments) -> None:
+        # In a task: a page that is closed meanwhile must not leave it half done.
+        if failure := await asyncio.shield(visit.scope.spawn(self._tidy_up(visit), "tidy up")):
+            raise Refusal(failure, HTTPStatus.CONFLICT)
+
+    async def _tidy_up(self, visit: Visit) -> str | None:
+        """End the scene of this visit; returns what has gone wrong."""
+        async with self._in_turn:
+            playing = self._playing
+            if playing is None or playing.visit is not visit:
+                return None
+            playing.task.cancel()
+            playing.going_on.set()
+            await asyncio.wait([playing.task])
+            try:
+                await playing.stage.close()
+            except (ClientError, ClusterError) as error:
+                logger.warning("a scene could not tidy up: %s", error)
+                return f"The scene could not tidy up: {error}"
+            finally:
+                self._playing = None
+        return None
+
+    async def _fault(self, _: Visit, arguments: Arguments) -> None:
+        stage, node = self._free_stage(arguments)
+        try:
+            await stage.harm(node, arguments.choice("fault", HARMS))
+        except ClusterError as error:
+            raise Refusal(str(error), HTTPStatus.CONFLICT) from error
+
+    async def _heal(self, _: Visit, arguments: Arguments) -> None:
+        stage, node = self._free_stage(arguments)
+        try:
+            await stage.bring_back(node)
+        except ClusterError as error:
+            raise Refusal(str(error), HTTPStatus.CONFLICT) from error
+
+    def _free_stage(self, arguments: Arguments) -> tuple[Stage, int]:
+        playing, node = self._playing, arguments.number("node", most=INT32_MAX)
+        if playing is None or playing.scene is not FREE_PLAY or self._in_turn.locked():
+            raise Refusal(f"Begin {FREE_PLAY.title} first.", HTTPStatus.CONFLICT)
+        if node not in playing.stage.nodes:
+            raise Refusal(f"There is no node {node}.")
+        return playing.stage, node

@@ -1,0 +1,104 @@
+"""A member leaves its group, once under each assignor."""
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from minikafka.console.what_if.script import Scene, Step, Steps
+from minikafka.console.what_if.stage import Stage
+from minikafka_client import TopicPartition
+
+_PARTITIONS: Final = 6
+_MEMBERS: Final = ("A", "B", "C")
+_LEAVER: Final = "A"
+_EAGER: Final = "Every member first gives up all that it has, and waits for the others."
+_ASSIGNORS: Final = {
+    "range": f"{_EAGER} Then the partitions are cut into rows anew, whoever had them before.",
+    "roundrobin": f"{_EAGER} Then the partitions are dealt out like cards, from the start.",
+    "sticky": f"{_EAGER} Then each gets back what it had, and a share of the rest.",
+    "cooperative-sticky": "The members keep reading during the rebalance, and share the rest.",
+    "uniform": """This is the new protocol (KIP-848). The coordinator assigns, and tells each member
+        its change; none waits for another. Choose this one, or else cooperative-sticky.""",
+}
+
+
+class _Ownership:
+    """Who owns each partition, as the members themselves are told."""
+
+    def __init__(self) -> None:
+        self.owners: dict[int, str] = {}
+        self.revoked: set[int] = set()
+
+    def is_shared_evenly(self, member_count: int) -> bool:
+        shares = [list(self.owners.values()).count(each) for each in set(self.owners.values())]
+        return shares == [_PARTITIONS // member_count] * member_count
+
+    async def assigned(self, member: str, places: list[TopicPartition]) -> None:
+        self.owners.update({place.partition: member for place in places})
+
+    async def taken(self, member: str, places: list[TopicPartition]) -> None:
+        for _, number in places:
+            self.revoked.add(number)
+            if self.owners.get(number) == member:
+                del self.owners[number]
+
+
+def _options(assignor: str) -> Mapping[str, Any]:
+    if assignor == "uniform":
+        return {"group_protocol": "consumer", "server_assignor": assignor}
+    return {"assignors": [assignor], "heartbeat_interval_ms": 200}
+
+
+async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
+    """How many partitions of the members that stay were paused, and how many of those moved."""
+    seen = _Ownership()
+    members = {
+        name: await stage.clients.consumer(
+            name,
+            assignor,
+            on_assigned=partial(seen.assigned, name),
+            on_revoked=partial(seen.taken, name),
+            on_lost=partial(seen.taken, name),
+            **_options(assignor),
+        )
+        for name in _MEMBERS
+    }
+    await stage.until("three members share the topic", lambda: seen.is_shared_evenly(3))
+    before, seen.revoked = dict(seen.owners), set()
+    await members[_LEAVER].close()
+    await stage.until("two members share the topic", lambda: seen.is_shared_evenly(2))
+    after, paused = dict(seen.owners), {n for n in seen.revoked if before[n] != _LEAVER}
+    for member in members.values():
+        await member.close()
+    partitions = [
+        {"before": before[number], "after": after[number], "wasStopped": number in paused}
+        for number in range(_PARTITIONS)
+    ]
+    stage.handovers.append({"assignor": assignor, "leaver": _LEAVER, "partitions": partitions})
+    return len(paused), sum(before[number] != after[number] for number in paused)
+
+
+async def _play(stage: Stage) -> Steps:
+    await stage.create_topic([[stage.controller]] * _PARTITIONS, min_in_sync=1)
+    told = Step(
+        "Three members, six partitions",
+        f"""The consumers A, B and C are a group, and read two partitions each. When {_LEAVER}
+        leaves, a rebalance must move its two. What happens to the other four is up to the assignor.
+        We try each one, with a new group.""",
+    )
+    for assignor, how in _ASSIGNORS.items():
+        yield told._replace(next=f"Let {_LEAVER} leave under {assignor}")
+        paused, moved = await _leave(stage, assignor)
+        outcome = f"Of the four partitions of B and C, {paused} were paused and {moved} moved."
+        told = Step(assignor, f"{outcome} {how}")
+    yield told
+
+
+MEMBER_LEAVES: Final = Scene(
+    "member-leaves",
+    "A member leaves, under each assignor",
+    "Three programs share the reading, and one goes. How much do the other two have to stop?",
+    "assignors",
+    _play,
+    brokers=1,
+)

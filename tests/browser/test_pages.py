@@ -1,0 +1,172 @@
+"""The console's page in Chromium. `window` fails a test at any exception or breach of policy."""
+
+import json
+import re
+from functools import partial
+from urllib.parse import urlencode
+
+from harness.console import Visitor
+from long_runs.console.chromium import PHONE, aside, window
+from long_runs.console.pictures import PAGES, visit
+from playwright.sync_api import Page, Route, expect
+
+from minikafka.console import ConsoleOptions, ConsoleThread
+from minikafka.testing import connect
+from minikafka_client import Admin, Consumer, Producer, TopicPartition
+
+MARKUP = '<img src=x onerror="document.title=1">/#&'
+
+
+def submit(page: Page, action: str) -> None:
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_role("button", name=action, exact=True).click()
+    expect(dialog.get_by_role("button", name=action, exact=True)).to_have_count(0)
+
+
+def test_every_page_comes_and_fits_a_phone(browser, url):
+    with window(browser, **PHONE) as page:
+        for name in PAGES:
+            visit(page, url, name)
+            assert page.evaluate("document.documentElement.scrollWidth") <= 390, name
+            expect(page.get_by_role("alert")).to_have_count(0)
+
+
+def test_things_move_while_focus_selection_and_scroll_stay(page, url):
+    page.set_viewport_size({"width": 1200, "height": 400})
+    visit(page, url, "topic")
+    page.get_by_role("heading", name="Partition 1").select_text()
+    state = "[document.activeElement.textContent, String(getSelection()), scrollY > 0]"
+    page.get_by_role("link", name="billing").focus()
+    page.mouse.wheel(0, 100)
+    mark = page.locator(".mark.high").first
+    for _ in range(2):
+        expect(mark).not_to_have_text(mark.text_content())
+    assert page.evaluate(state) == ["billing", "Partition 1", True]
+
+
+def test_a_topics_life_by_keyboard(page, url, cluster):
+    page.goto(f"{url}#/topics")
+    page.get_by_role("button", name="New topic").press("Enter")
+    page.keyboard.type("typed")
+    page.keyboard.press("Tab")
+    page.keyboard.type("2\n")
+    expect(page.get_by_role("heading", name="Partition 1")).to_be_visible()
+    page.get_by_role("link", name="Configs").press("Enter")
+    expect(page.get_by_role("searchbox")).to_be_visible()
+    page.keyboard.press("/")
+    page.keyboard.type("segment.ms")
+    expect(page.locator("tbody tr")).to_have_count(1)
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    page.get_by_label("Value").fill("60001")
+    expect(page.get_by_role("dialog")).to_contain_text("From 604800000 to 60001")
+    page.keyboard.press("Enter")
+    expect(page.locator("tbody")).to_contain_text("60001this topic")
+    page.get_by_role("button", name="Delete").press("Enter")
+    page.keyboard.type("typo\n")
+    expect(page.get_by_role("alert")).to_contain_text("not the topic's name")
+    assert "typed" in cluster.topics()
+    page.get_by_label("Type its name").fill("typed")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("heading", name="Topics")).to_be_visible()
+    assert "typed" not in cluster.topics()
+
+
+def test_markup_stays_text_and_a_group_is_reset_after_a_look(page, url, cluster):
+    cluster.create_topic("markup", 1)
+    with connect(Producer, cluster.bootstrap) as producer:
+        data = MARKUP.encode()
+        aside(lambda: producer.send("markup", data, key=data, headers=[(MARKUP, b"<b>")]))
+    page.goto(f"{url}#/record?name=markup&partition=0&offset=0")
+    expect(page.get_by_text(MARKUP, exact=True)).to_have_count(3)
+    options = {"group": MARKUP, "client_id": MARKUP, "start": "earliest"}
+    with connect(Consumer, cluster.bootstrap, "markup", **options) as consumer:
+        aside(lambda: (next(iter(consumer)), consumer.commit()))
+        page.goto(f"{url}#/groups")
+        page.get_by_role("link", name=MARKUP).click()
+        expect(page.get_by_text(MARKUP, exact=True)).to_have_count(2)
+        expect(page.get_by_role("button", name="Reset offsets")).to_be_disabled()
+    expect(page.locator(".timeline")).to_contain_text(f"Left: {MARKUP}")
+    assert page.locator("main img").count() == 0
+    page.get_by_role("button", name="Reset offsets").click()
+    submit(page, "Show what that would do")
+    expect(page.get_by_role("dialog")).to_contain_text("reads 1 again")
+    with connect(Admin, cluster.bootstrap) as admin:
+        stored = partial(admin.list_group_offsets, MARKUP)
+        assert aside(stored) == {TopicPartition("markup", 0): 1}
+        submit(page, "Reset")
+        assert aside(stored) == {TopicPartition("markup", 0): 0}
+
+
+def test_a_record_is_followed_written_sent_again_and_exported(page, url, cluster):
+    cluster.create_topic("notes", 1)
+    follower = page.context.new_page()
+    follower.goto(f"{url}#/records?name=notes&order=follow")
+    expect(follower.locator("main")).to_contain_text("There are no records here.")
+    page.goto(f"{url}#/topic?name=notes")
+    page.get_by_role("button", name="Write a record").click()
+    page.get_by_label("Key as").select_option("Null")
+    page.locator("[name=value]").fill('{"n":9007199254740993}')
+    submit(page, "Write")
+    expect(page.locator(".whole").last).to_contain_text('"n": 9007199254740993')
+    page.get_by_role("button", name="Send again").click()
+    submit(page, "Send")
+    expect(page).to_have_url(re.compile("partition=0&offset=1$"))
+    expect(follower.locator("tbody tr")).to_have_count(2)
+    with follower.expect_download() as download:
+        follower.get_by_role("button", name="Export these").click()
+    lines = map(json.loads, download.value.path().read_text().splitlines())
+    assert [(each["offset"], each["key"]) for each in lines] == [(1, None), (0, None)]
+
+
+def test_fault_19_times_are_entered_in_the_zone_in_which_they_are_shown(page, url, cluster):
+    cluster.create_topic("times", 1, config={"retention.ms": -1})
+    with connect(Producer, cluster.bootstrap) as producer:
+        for hour in range(3):
+            at_ms = 1_767_225_600_000 + hour * 3_600_000
+            aside(partial(producer.send, "times", b"v", timestamp_ms=at_ms))
+    page.goto(f"{url}#/records?name=times&order=oldest")
+    page.get_by_label(re.compile(r"From time \(Asia/")).fill("2026-01-01T06:30")
+    expect(page.locator("tbody time")).to_have_text(
+        ["2026-01-01 06:30:00.000 GMT+5:30", "2026-01-01 07:30:00.000 GMT+5:30"]
+    )
+
+
+def test_fault_9_under_a_proxys_path_with_a_token_and_read_only(page, cluster):
+    options = ConsoleOptions(cluster.bootstrap, token="s3 ü&", read_only=True)
+    with ConsoleThread(options) as console:
+        visitor = Visitor(console.url)
+        root = f"http://127.0.0.1:{visitor.port}/tools/kafka/"
+
+        def proxy(route: Route) -> None:
+            request = route.request
+            assert request.url.startswith(root)
+            reply = visitor.request("GET", request.url[len(root) - 1 :], request.headers)
+            route.fulfill(status=reply.status, headers=dict(reply.headers), body=reply.body)
+
+        page.route("**", proxy)
+        page.goto(f"{root}#/topics")
+        expect(page.get_by_role("alert")).to_contain_text("needs its token")
+        page.goto(f"{root}#/topics?{urlencode({'token': options.token})}")
+        expect(page.get_by_role("link", name="orders")).to_be_visible()
+        expect(page.get_by_text("read-only")).to_be_visible()
+        expect(page.get_by_role("button", name="New topic")).to_have_count(0)
+        assert page.url == f"{root}#/topics"
+        page.unroute_all(behavior="wait")
+
+
+def test_the_first_scene(page, url, cluster):
+    page.goto(f"{url}#/what-if")
+    page.get_by_role("link", name="A record's way").click()
+    for action in ("Begin", "Make a place for it", "Send the record"):
+        page.get_by_role("button", name=action).click()
+    expect(page.locator(".story")).to_contain_text("The leader writes it down")
+    expect(page.locator(".lane .number")).to_have_text(["1", "0"])
+    expect(page.locator(".mark.high")).to_have_text("high watermark0")
+    expect(page.locator("tbody")).to_contain_text("waitingsees nothing")
+    page.locator(".story button").press("Enter")
+    expect(page.locator(".mark.high")).to_have_text("high watermark1")
+    expect(page.locator("tbody")).to_contain_text("acknowledgedhas read it")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()
+    assert "what-if" not in cluster.topics()

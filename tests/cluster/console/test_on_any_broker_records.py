@@ -1,0 +1,189 @@
+"""Reading and writing records through the console."""
+
+import json
+from io import BytesIO
+
+import fastavro
+import pytest
+from harness.console import Refused, Visitor
+from harness.registry_stand_in import framed, standing_in
+
+from minikafka.console import ConsoleOptions, ConsoleThread
+from minikafka.testing import connect
+from minikafka.testing.awaitable import in_thread
+from minikafka_client import Producer, TopicPartition
+
+
+def everything(console: Visitor, name: str, **query: object) -> list[dict]:
+    """Page after page."""
+    found = []
+    while True:
+        page = console.get("records", name=name, **query)
+        assert page["missing"] == []
+        found += page["records"]
+        if page["next"] is None:
+            return found
+        query["cursor"] = page["next"]
+
+
+def texts(records: list[dict], part: str = "value") -> list[str | None]:
+    return [each[part] and each[part]["text"] for each in records]
+
+
+@pytest.mark.parametrize("order", ["", "oldest"])
+def test_fault_17_no_record_is_missed_over_several_partitions(console, topic, producer, order):
+    name = topic(4)
+    for number in range(170):  # partition 0 has a burst, 3 has nothing
+        partition = 0 if 40 < number < 120 else number % 3
+        producer.post(name, b"%d" % number, partition=partition, timestamp_ms=1000 + number)
+    producer.flush()
+    expected = [str(number) for number in range(170)]
+    assert texts(everything(console, name, order=order)) == expected[:: 1 if order else -1]
+    from_time = texts(everything(console, name, order=order, time=1100))
+    assert from_time == (expected[100:] if order else expected[100::-1])
+    from_offset = everything(console, name, order=order, partitions="1", offset=5)
+    assert (from_offset[0]["partition"], from_offset[0]["offset"]) == (1, "5")
+
+
+def test_fault_4_long_numbers_keep_their_digits(console, topic, producer):
+    name = topic()
+    producer.send(name, b'{"id":9007199254740993,"price":1.10,"id":[]}')
+    (record,) = everything(console, name)
+    assert (
+        record["value"]["text"] == '{\n  "id": 9007199254740993,\n  "price": 1.10,\n  "id": []\n}'
+    )
+    configs = {each["name"]: each["value"] for each in console.get("topic/configs", name=name)}
+    assert configs["flush.ms"] == str(2**63 - 1)
+
+
+def test_fault_5_a_large_record_is_cut_and_whole_as_a_file(console, topic, producer):
+    name, value = topic(configs="max.message.bytes=6000000"), "é".encode() * 2_500_000
+    for each in (b"first", value, b"last"):
+        producer.send(name, each)
+    assert len(console.download("records", name=name)) < 5000
+    large = everything(console, name)[1]["value"]
+    assert (large["bytes"], large["isCut"], large["as"]) == (5_000_000, True, "text")
+    place = {"name": name, "partition": 0, "offset": 1}
+    assert len(console.get("record", **place)["value"]["text"]) == 50_000
+    assert console.download("record/part", **place, part="value") == value
+
+
+def test_fault_6_a_search_is_bounded_and_goes_on(console, topic, shared_broker):
+    name = topic()
+    with connect(Producer, shared_broker.bootstrap) as producer:
+        producer.send(name, b"v", key=b"a Needle")
+        producer.send(name, b"v", headers=[("h", b"needle")])
+        producer.send_many(name, [bytes(500_000)] * 70)
+        producer.send(name, bytes(100_000) + b"NEEDLE")
+    first = console.get("records", name=name, search="needle")
+    assert [each["offset"] for each in first["records"]] == ["72"]
+    assert int(first["left"]) > 0
+    assert int(first["passed"]) + int(first["left"]) == 73
+    rest = everything(console, name, search="needle", cursor=first["next"])
+    assert [each["offset"] for each in rest] == ["1", "0"]
+
+
+def test_fault_8_null_empty_and_the_word_null_are_three_things(console, topic):
+    name = topic()
+    for kind, text in (("null", ""), ("text", ""), ("text", "null")):
+        console.post("record/write", name=name, key=text, keyAs=kind, value=text, valueAs=kind)
+    records = everything(console, name, order="oldest")
+    assert texts(records) == texts(records, "key") == [None, "", "null"]
+
+
+async def test_fault_10_each_record_is_decoded_or_falls_back_alone(shared_broker, topic, producer):
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
+    fastavro.schemaless_writer(encoded := BytesIO(), schema, {"id": 2**62 + 1})
+    name = await in_thread(topic)
+    async with standing_in() as (registry, _):
+        avro = registry.add(f"{name}-value", schema)
+        proto = registry.add("other", "message A { int32 a = 1; string b = 2; }", "PROTOBUF")
+        values = [
+            framed(avro, encoded.getvalue()),
+            framed(avro, b"\xff"),
+            framed({"id": 99}, b"\x02"),
+            framed(proto, b"\x00\x08\x07\x12\x02hi"),
+            b"plain",
+        ]
+        for value in values:
+            await producer.send(name, value)
+        options = ConsoleOptions(shared_broker.bootstrap, schema_registry=registry.url)
+        with ConsoleThread(options) as running:
+            found = await in_thread(lambda: everything(Visitor(running.url), name, order="oldest"))
+    good, broken, unknown, protobuf, plain = (each["value"] for each in found)
+    assert (json.loads(good["text"]), good["as"]) == ({"id": 2**62 + 1}, "Avro, schema 1")
+    assert (broken["as"], broken["note"][:25]) == ("hex", "Not decoded with schema 1")
+    assert (unknown["as"], "not found" in unknown["note"]) == ("hex", True)
+    assert json.loads(protobuf["text"]) == {"1": 7, "2": "hi"}
+    assert (plain["text"], plain["note"]) == ("plain", "")
+
+
+def test_fault_11_markers_aborted_and_open_records_are_shown_as_such(console, topic, shared_broker):
+    name = topic()
+    with connect(Producer, shared_broker.bootstrap, transactional_id=name) as producer:
+        for end in (producer.commit_transaction, producer.abort_transaction, None):
+            producer.begin_transaction()
+            producer.send(name, b"v")
+            if end is not None:
+                end()
+        kinds = ["record", "marker", "aborted", "marker", "undecided"]
+        console.until(
+            lambda page: [r["kind"] for r in page["records"]] == kinds[::-1], "records", name=name
+        )
+        assert [each["kind"] for each in everything(console, name, order="oldest")] == kinds
+        (partition,) = console.get("topic", name=name)["rows"]
+        assert (partition["lastStable"], partition["highWatermark"]) == ("4", "5")
+
+        def held(view: dict) -> list[tuple[str, str]]:
+            return [
+                (h["lastStable"], h["transaction"]) for h in view["holds"] if h["topic"] == name
+            ]
+
+        view = console.until(lambda view: held(view) == [("4", name)], "transactions")
+        assert (name, "Ongoing") in [(each["id"], each["state"]) for each in view["open"]]
+
+
+def test_fault_12_binary_keys_and_repeated_headers(console, topic):
+    name = topic()
+    form = {"key": "-9007199254740993", "keyAs": "int64", "value": "00 ff", "valueAs": "hex"}
+    place = console.post("record/write", name=name, headers="a=1\na=2=3", **form)
+    record = console.get("record", name=name, **place, keyAs="int64", valueAs="int32")
+    assert record["key"]["text"] == "-9007199254740993"
+    assert (record["value"]["text"], record["value"]["note"]) == (
+        "00 ff",
+        "Not int32: it has 2 bytes.",
+    )
+    assert [(key, value["text"]) for key, value in record["headers"]] == [("a", "1"), ("a", "2=3")]
+
+
+def test_fault_16_a_record_is_sent_again_and_exported(console, topic, producer):
+    name, headers = topic(3), [("h", None), ("h", b"\xfe")]
+    producer.send(name, b"\xff\x00", key=b"", headers=headers, partition=2)
+    copy = console.post("record/resend", name=name, partition=2, offset="0", to=name)
+    assert copy == {"partition": 2, "offset": "1"}
+    lines = console.download("records/export", name=name, places="2:0,2:1").splitlines()
+    first, second = ({**json.loads(line), "timestamp": 0, "offset": 0} for line in lines)
+    assert first == second
+    assert (first["key"], first["value"]) == ("", {"base64": "/wA="})
+    assert first["headers"] == [["h", None], ["h", {"base64": "/g=="}]]
+
+
+def test_fault_18_following_says_what_a_burst_has_made_it_skip(console, topic, producer):
+    name = topic(2)
+    producer.send(name, b"old", partition=0)
+    ends = console.get("records", name=name, order="follow")["ends"]
+    assert console.get("records", name=name, order="follow", after=ends)["records"] == []
+    producer.send_many(name, [b"new"] * 3000, partition=1)
+    page = console.get("records", name=name, order="follow", after=ends)
+    assert (texts(page["records"]), page["left"]) == (["new"] * 50, "2950")
+    assert page["records"][0]["offset"] == "2999"
+
+
+def test_deleted_records_are_passed_over_and_a_link_to_one_says_so(console, topic, producer, admin):
+    name = topic()
+    producer.send_many(name, [b"%d" % number for number in range(9)])
+    admin.delete_records({TopicPartition(name, 0): 7})
+    assert texts(everything(console, name, order="oldest", offset=2)) == ["7", "8"]
+    assert texts(everything(console, name)) == ["8", "7"]
+    with pytest.raises(Refused, match="no record at offset 3"):
+        console.get("record", name=name, partition=0, offset=3)

@@ -1,0 +1,117 @@
+"""Topics and groups through the console."""
+
+import pytest
+from harness.console import Refused
+
+from minikafka.testing import connect
+from minikafka_client import Consumer, ResourceType, TopicPartition
+
+
+def test_a_topic_is_made_grown_and_deleted_only_when_confirmed(console, topic, producer):
+    name = topic(2)
+    console.post("topic/grow", name=name, partitions="14")
+    producer.send_many(name, [b"v"] * 3, partition=1)
+    view = console.until(lambda view: view["total"] == 14, "topic", name=name)
+    (replica,) = view["rows"][1]["replicas"]
+    assert (view["rows"][1]["highWatermark"], replica["logEnd"], view["pages"]) == ("3", "3", 2)
+    console.until(lambda sizes: int(sizes[0][1] or 0) > 0, "topics/sizes", name=name)
+    with pytest.raises(Refused, match="not the topic's name"):
+        console.post("topic/delete", name=name, confirm="yes")
+    console.post("topic/delete", name=name, confirm=name)
+    console.until(lambda topics: topics["total"] == 0, "topics", filter=name)
+
+
+@pytest.mark.parametrize("group", ["a/b#c@d&e[0]=%2F ü", "<img src=x>", "..", "__proto__"])
+def test_fault_2_a_group_may_have_any_name(console, topic, admin, group):
+    name = topic()
+    admin.alter_group_offsets(group, {TopicPartition(name, 0): 0})
+    console.until(lambda found: [group] == [g["id"] for g in found["rows"]], "groups", filter=group)
+    assert console.get("group", id=group)["topics"] == [name]
+    console.post("group/delete", id=group)
+
+
+def test_fault_3_a_topic_names_its_first_groups_and_counts_the_rest(console, topic, admin):
+    name = topic()
+    for number in range(15):
+        admin.alter_group_offsets(f"{name}-{number:02}", {TopicPartition(name, 0): number})
+    view = console.until(lambda v: v["readers"] and v["readers"]["total"] == 15, "topic", name=name)
+    assert [each["offsets"]["0"] for each in view["readers"]["groups"]] == [*map(str, range(12))]
+
+
+def test_fault_14_a_change_of_one_config_leaves_the_others(console, topic, admin):
+    name = topic(configs="retention.ms=9007199254740993\nsegment.ms=60000")
+
+    def own(configs: list[dict]) -> dict[str, str]:
+        return {each["name"]: each["value"] for each in configs if each["isOwn"]}
+
+    console.post("topic/configure", name=name, key="cleanup.policy", value="compact")
+    console.post("topic/configure", name=name, key="segment.ms", value=None)
+    wanted = {"cleanup.policy": "compact", "retention.ms": "9007199254740993"}
+    console.until(lambda configs: own(configs) == wanted, "topic/configs", name=name)
+    assert admin.describe_configs(ResourceType.TOPIC, name)["segment.ms"].value == "604800000"
+    with pytest.raises(Refused, match="INVALID_CONFIG"):
+        console.post("topic/configure", name=name, key="retention.ms", value="soon")
+
+
+def test_fault_15_a_reset_stores_what_its_plan_has_shown(console, topic, admin, producer):
+    name = topic()
+    other = f"{name}-other"
+    console.post("topic/create", name=other, partitions=1)
+    here, there = TopicPartition(name, 0), TopicPartition(other, 0)
+    producer.send_many(name, [b"v"] * 5)
+    admin.alter_group_offsets(name, {here: 2, there: 0})
+    plan = console.post("group/plan", id=name, topic=name, to="latest")
+    assert plan == {"moves": [{"topic": name, "partition": 0, "old": "2", "new": "5"}]}
+    producer.send(name, b"written meanwhile")
+    assert admin.list_group_offsets(name) == {here: 2, there: 0}
+    console.post("group/reset", id=name, **plan)
+    assert admin.list_group_offsets(name) == {here: 5, there: 0}
+    assert console.get("group", id=name)["lags"][-1][1] == 1
+    console.post("group/forget", id=name, topic=other)
+    assert admin.list_group_offsets(name) == {here: 5}
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_rebalance_is_told_step_by_step(console, topic, shared_broker, protocol):
+    name = topic(2)
+    options = {"heartbeat_interval_ms": 100} if protocol == "classic" else {}
+
+    def member(client_id: str):
+        group = {"group": name, "group_protocol": protocol, "client_id": client_id}
+        return connect(Consumer, shared_broker.bootstrap, name, **group, **options)
+
+    def owns(*counts: int):
+        return lambda view: [m["ownsCount"] for m in view["members"]] == list(counts)
+
+    with member("first"):
+        console.until(lambda view: owns(2)(view) and view["type"] == protocol, "group", id=name)
+        with member("second"):
+            view = console.until(owns(1, 1), "group", id=name)
+    steps = [each["text"].split(f" {name}-")[0] for each in reversed(view["timeline"])]
+    told = [each for each in steps if not each.startswith("The group is")]
+    assert told[-3:] == ["Joined: second.", "first gave up", "second was given"]
+
+
+def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, producer):
+    name = topic()
+    producer.send_many(name, [b"job"] * 7)
+    admin.alter_share_group_offsets(name, {TopicPartition(name, 0): 2})
+
+    def backlog(view: dict) -> list[tuple[str, str]]:
+        return [(each["committed"], each["lag"]) for each in view["rows"]]
+
+    assert console.until(lambda v: backlog(v) == [("2", "5")], "group", id=name)["type"] == "share"
+    plan = console.post("group/plan", id=name, to="earliest")
+    console.post("group/reset", id=name, type="share", **plan)
+    console.until(lambda view: backlog(view) == [("0", "7")], "group", id=name)
+
+
+def test_the_cluster_and_its_access(console, admin):
+    cluster = console.get("cluster")
+    assert [(b["state"], b["role"]) for b in cluster["brokers"]] == [("up", "active controller")]
+    assert console.get("health")["summary"]
+    assert "No authorizer" in console.get("access", kind="rights")["refusal"]
+    admin.alter_client_quotas({"user": "<b>"}, {"producer_byte_rate": 2e9})
+    row = ["user <b>", "producer_byte_rate", "2,000,000,000"]
+    console.until(lambda quotas: row in quotas["rows"], "access", kind="quotas")
+    admin.alter_client_quotas({"user": "<b>"}, {"producer_byte_rate": None})

@@ -1,0 +1,67 @@
+"""The Chromium on the PATH, driven by Playwright. `python -m` on this module installs it."""
+
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+from harness.foreign import install_packages
+from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_playwright
+
+T = TypeVar("T")
+
+PATIENCE_MS = 60_000
+DESKTOP = {"viewport": {"width": 1360, "height": 860}}
+PHONE = {"viewport": {"width": 390, "height": 844}, "is_mobile": True, "has_touch": True}
+
+
+def executable() -> str | None:
+    return shutil.which("chromium") or shutil.which("chromium-browser")
+
+
+@contextmanager
+def chromium() -> Iterator[Browser]:
+    """Raises RuntimeError if there is none."""
+    if (path := executable()) is None:
+        raise RuntimeError("chromium is not installed (Debian: apt-get install chromium)")
+    expect.set_options(timeout=PATIENCE_MS)
+    with sync_playwright() as playwright:
+        # Playwright's own flags switch off background networking, updates and sync.
+        yield playwright.chromium.launch(
+            executable_path=path, args=["--disable-gpu", "--disable-quic"]
+        )
+
+
+def aside(call: Callable[[], T]) -> T:
+    """Call it in another thread: this one has Playwright's loop, in which clients do not block."""
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(call).result()
+
+
+@contextmanager
+def window(browser: Browser, **options: Any) -> Iterator[Page]:
+    """A page in a profile of its own. An exception in it or a breach of its policy is a failure."""
+    faults: list[str] = []
+
+    def note(message: ConsoleMessage) -> None:
+        if message.type == "error" and "Failed to load resource" not in message.text:
+            faults.append(message.text)
+
+    with browser.new_context(**(DESKTOP | options)) as context:
+        context.set_default_timeout(PATIENCE_MS)
+        page = context.new_page()
+        page.on("pageerror", lambda error: faults.append(str(error.stack)))
+        page.on("console", note)
+        try:
+            yield page
+        finally:
+            assert not faults, faults
+
+
+if __name__ == "__main__" and executable() is None:
+    try:
+        install_packages(["chromium"])
+    except RuntimeError as error:
+        sys.exit(str(error))

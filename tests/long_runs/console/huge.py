@@ -1,0 +1,125 @@
+"""`python -m long_runs.console.huge`: 10,000 partitions, 10,000 groups and records of 5 MB.
+
+It prints how long each page takes in a console that has just started, and what the broker spends:
+once when the page is opened, and for as long as it stays open. It ends with 1 if a target is
+missed. Times mean something on a quiet machine only; the pictures go to build/console.
+"""
+
+# ruff: noqa: T201 -- a program's output
+
+import argparse
+import asyncio
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from playwright.sync_api import Browser, expect
+
+from long_runs.console.chromium import chromium, window
+from long_runs.console.pictures import take, take_everywhere
+from minikafka.experiments.lab.meters import cpu_s
+from minikafka.operations import Survey
+from minikafka.testing import Cluster
+from minikafka_client import Admin, NewTopic, Producer, TopicPartition
+
+FIRST_VIEW_S = 1.0
+CORE_SHARE = 0.02
+OPENING_S = 10
+PAGES = {
+    "cluster": ("cluster", "Metadata quorum"),
+    "topic": ("topic?name=wide", "high watermark"),
+    "groups": ("groups", "group-00001"),
+    "transactions": ("transactions", "No partition is held back"),
+    "records": ("records?name=large&order=follow", "of 5.0 MB"),
+}
+
+
+async def fill(bootstrap: str) -> None:
+    async with Admin(bootstrap, api_timeout_ms=600_000, request_timeout_ms=600_000) as admin:
+        await admin.create_topic(NewTopic("wide", 5000))
+        for number in range(100):
+            await admin.create_topic(NewTopic(f"topic-{number:03}", 50))
+        await admin.create_topic(NewTopic("large", 1, configs={"max.message.bytes": 6_000_000}))
+        async with Producer(bootstrap) as producer:
+            for number in range(60):
+                await producer.send(
+                    "large", b'{"n": %d, "text": "%b"}' % (number, b"x" * 5_000_000)
+                )
+                await producer.send("wide", b"v", partition=number % 7)
+        await Survey(admin, 600).each(
+            range(10_000),
+            str,
+            lambda n, _: admin.alter_group_offsets(
+                f"group-{n:05}", {TopicPartition("wide", n % 5000): 0}
+            ),
+        )
+        assert len(await admin.list_groups()) == 10_000
+
+
+@contextmanager
+def console_process(bootstrap: str) -> Iterator[tuple[str, int]]:
+    """Its address and process id."""
+    words = [sys.executable, "-m", "minikafka.cli.main", "console", "-b", bootstrap, "--port", "0"]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield process.stdout.readline().split()[-1], process.pid
+        finally:
+            process.terminate()
+
+
+def share_of_a_core(pids: list[int], seconds: float) -> float:
+    before = cpu_s(pids)
+    time.sleep(seconds)
+    return (cpu_s(pids) - before) / seconds
+
+
+def peak_megabytes(pid: int) -> int:
+    with open(f"/proc/{pid}/status") as status:  # noqa: PTH123 -- no file of ours
+        return next(int(line.split()[1]) // 1000 for line in status if line.startswith("VmHWM"))
+
+
+def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle: float) -> bool:
+    """Whether the page meets its targets."""
+    (address, text), broker = PAGES[name], list(cluster.pids.values())
+    with console_process(cluster.bootstrap) as (url, pid), window(browser) as page:
+        began_s, both_s, broker_s = time.monotonic(), cpu_s([pid, *broker]), cpu_s(broker)
+        page.goto(f"{url}#/{address}", wait_until="commit")
+        page.wait_for_function("text => document.body?.innerText.includes(text)", arg=text)
+        first_s, first_cpu_s = time.monotonic() - began_s, cpu_s([pid, *broker]) - both_s
+        time.sleep(OPENING_S)
+        opening_s = cpu_s(broker) - broker_s - idle * (time.monotonic() - began_s)
+        share = share_of_a_core(broker, seconds) - idle
+        expect(page.get_by_role("alert")).to_have_count(0)
+        take(page, f"{name}-huge")
+        print(
+            f"{name:<13} {first_s:8.2f} s {first_cpu_s:10.2f} s {opening_s:12.2f} s "
+            f"{share:12.2%} {peak_megabytes(pid):10} MB",
+            flush=True,
+        )
+    return share < CORE_SHARE and (first_s < FIRST_VIEW_S or name != "cluster")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=float, default=240, help="for each page (default: 240)")
+    parser.add_argument("--page", action="append", choices=PAGES, help="only this one")
+    options = parser.parse_args()
+    with Cluster(1) as cluster:
+        asyncio.run(fill(cluster.bootstrap))
+        time.sleep(OPENING_S)
+        idle = share_of_a_core(list(cluster.pids.values()), options.seconds / 3)
+        print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
+        print("page          first view   its CPU    broker: opening  broker: open  console's peak")
+        with chromium() as browser:
+            met = [
+                measure(browser, cluster, n, options.seconds, idle) for n in options.page or PAGES
+            ]
+            with console_process(cluster.bootstrap) as (url, _):
+                take_everywhere(browser, url, "huge", "cluster", "topic?name=wide")
+    return int(not all(met))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

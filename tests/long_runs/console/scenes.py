@@ -1,0 +1,173 @@
+"""Every scene in Chromium: it shows its effect, and leaves the cluster as it has found it.
+
+pytest collects this file only when it is named, as by `make console`. Each step leaves a picture.
+"""
+
+import re
+from collections.abc import Iterator
+
+import pytest
+from harness.console import Visitor
+from playwright.sync_api import Browser, Page, expect
+
+from long_runs.console.chromium import aside, chromium, window
+from long_runs.console.pictures import GALLERY
+from minikafka.console import open_console
+from minikafka.console.what_if.glossary import TERMS
+from minikafka.console.what_if.scenes import SCENES
+from minikafka.testing import Cluster, connect
+from minikafka_client import Admin
+
+Told = list[dict]
+"""What the page was sent at each step."""
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with chromium() as started:
+        yield started
+
+
+@pytest.fixture(scope="module", params=[4, 3], ids="{}-brokers".format)
+def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    with Cluster(request.param, topics={"mine": 4}) as started:
+        yield started
+
+
+@pytest.fixture
+def stage(browser: Browser, cluster: Cluster) -> Iterator[tuple[Page, Visitor]]:
+    def state() -> object:
+        topics = {
+            name: [(p.leader, sorted(p.isr)) for p in own] for name, own in cluster.topics().items()
+        }
+        return topics, aside(admin.list_groups), sorted(cluster.pids)
+
+    with connect(Admin, cluster.bootstrap) as admin, open_console(cluster) as console:
+        before, visitor = state(), Visitor(console.url)
+        with window(browser) as page:
+            page.goto(f"{console.url}#/what-if")
+            yield page, visitor
+        visitor.until(lambda _: state() == before, "about")
+
+
+def begin(page: Page, name: str) -> None:
+    page.get_by_role("link", name=SCENES[name].title).click()
+    page.get_by_role("button", name="Begin").click()
+
+
+def play(page: Page, visitor: Visitor, name: str) -> Told:
+    told: Told = []
+    (entry,) = [each for each in visitor.get("what-if")["scenes"] if each["name"] == name]
+    explained = "".join(f"[{term}]" for term, _ in entry["terms"])
+    begin(page, name)
+    while not told or told[-1]["step"]["next"]:
+        expect(page.locator("main")).to_contain_text(re.compile(f"Step {len(told) + 1}|in vain"))
+        page.wait_for_timeout(1000)  # the picture follows the words
+        told.append(playing := visitor.get("what-if")["playing"])
+        assert playing["failure"] is None
+        step = playing["step"]
+        explained += "".join(f"[{term}]" for term, _ in step["terms"])
+        assert all(f"[{term.name}]" in explained for term in TERMS if term.is_in(step["text"]))
+        picture = f"scene-{name}-{len(playing['picture']['brokers'])}-{len(told)}.png"
+        page.screenshot(path=GALLERY / picture, animations="disabled")
+        page.locator(".story button").click()
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()
+    return told
+
+
+def fates(step: dict) -> dict[str, str]:
+    return {each["name"]: each["state"] for each in step["picture"]["letters"]}
+
+
+def marks(step: dict, number: int = 0) -> tuple[str, list[str]]:
+    partition = step["picture"]["partitions"][number]
+    return partition["highWatermark"], [each["logEnd"] for each in partition["replicas"]]
+
+
+def leaders(step: dict) -> list[int]:
+    return [each["leader"] for each in step["picture"]["partitions"]]
+
+
+def test_commit(stage, cluster):
+    ways = {
+        3: [("0", ["1", "0"]), ("1", ["1", "1"])],
+        4: [("0", ["1", "0", "0"]), ("0", ["1", "1", "0"]), ("1", ["1", "1", "1"])],
+    }
+    told = play(*stage, "commit")[2:]
+    assert [marks(step) for step in told] == ways[len(cluster.addresses)]
+    assert [fates(step)["hello"] for step in told[-2:]] == ["waiting", "acknowledged"]
+
+
+def test_broker_dies(stage, cluster):
+    if len(cluster.addresses) < 4:
+        stage[0].get_by_role("link", name="A broker dies").click()
+        expect(stage[0].locator("main")).to_contain_text("This scene needs 4 brokers")
+        return
+    first, dead, back, last = play(*stage, "broker-dies")
+    assert sorted(leaders(first)) == [1, 2, 3, 4]
+    assert len(set(leaders(dead))) == 3
+    assert (leaders(back), leaders(last)) == (leaders(dead), leaders(first))
+    assert last["picture"]["load"]["failed"] == 0
+
+
+def test_acks(stage):
+    _, before, after, last = play(*stage, "acks")
+    assert "".join(state[0] for state in fates(before).values()) == "aaaaww"
+    assert [name for name, state in fates(after).items() if state != "acknowledged"] == ["C", "D"]
+    assert fates(after)["C"] == "lost"
+    assert (marks(before)[1][0], set(marks(last)[1])) == ("6", {"4"})
+
+
+def test_min_isr(stage):
+    *_, alone, last = play(*stage, "min-isr")
+    assert (fates(alone)["X"], fates(alone)["Y"]) == ("refused", "acknowledged")
+    assert int(marks(alone)[0]) + 1 == int(marks(alone)[1][0])
+    assert [each["name"] for each in last["picture"]["letters"] if not each["isRead"]] == ["X"]
+
+
+def test_unclean_election(stage):
+    _, alone, offline, elected, last = play(*stage, "unclean-election")
+    assert (marks(alone), leaders(offline)) == (("5", ["5", "2"]), [-1])
+    assert [name for name, state in fates(elected).items() if state == "lost"] == ["C", "D", "E"]
+    assert marks(last) == ("3", ["3", "3"])
+
+
+def test_controller_dies(stage):
+    first, second, last = (
+        [each["id"] for each in step["picture"]["brokers"] if each["role"] == "active controller"]
+        for step in play(*stage, "controller-dies")
+    )
+    assert first != second == last != []
+
+
+def test_member_leaves(stage):
+    outcomes = {
+        each["assignor"]: (
+            sum(p["wasStopped"] for p in each["partitions"]),
+            any(p["after"] != p["before"] != each["leaver"] for p in each["partitions"]),
+        )
+        for each in play(*stage, "member-leaves")[-1]["picture"]["handovers"]
+    }
+    assert outcomes == {
+        "range": (4, True),
+        "roundrobin": (4, True),
+        "sticky": (4, False),
+        "cooperative-sticky": (0, False),
+        "uniform": (0, False),
+    }
+
+
+def test_free_play(stage, cluster):
+    page, _ = stage
+    begin(page, "free-play")
+    expect(page.locator(".story")).to_contain_text("Your turn")
+    for node, fault in ((1, "Stop"), (2, "Kill"), (3, "Pause"), (1, "Cut off")):
+        tile = page.locator(".broker").nth(node - 1)
+        tile.get_by_role("button", name=fault).click()
+        expect(tile).to_contain_text("fenced")
+        expect(page.locator(".timeline")).to_contain_text(f"Broker {node} has left the ISR")
+        page.screenshot(path=GALLERY / f"free-play-{fault}.png", animations="disabled")
+        tile.get_by_role("button", name="Bring back").click()
+        expect(page.locator(".partition .badge.good")).to_have_count(3)
+    page.get_by_role("button", name="End and tidy up").click()
+    expect(page.get_by_role("link", name="Free play")).to_be_visible()

@@ -1,0 +1,46 @@
+"""Bytes as text, and the words of the scenes."""
+
+import json
+from pathlib import Path
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from minikafka.console.reading.formats import FORMATS, indented, show
+from minikafka.console.what_if.glossary import TERMS, new_terms
+from minikafka.console.what_if.scenes import SCENES
+
+DOCUMENTS = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.text(),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+    max_leaves=8,
+)
+
+
+@given(DOCUMENTS)
+def test_json_is_laid_out_as_the_standard_library_does(document):
+    assert indented(json.dumps(document), 10**6) == json.dumps(document, indent=2)
+
+
+@given(st.binary(max_size=40), st.sampled_from(FORMATS))
+def test_any_bytes_are_shown_in_bounds(data, wanted):
+    shown = show(data, wanted, 24)
+    assert shown["bytes"] == len(data)
+    assert len(shown["text"]) <= 24
+
+
+def test_a_document_that_is_too_deep_to_parse_is_text():
+    assert show(b"[" * 100_000 + b"]" * 100_000, "", 100)["as"] == "text"
+
+
+def test_terms_are_explained_by_earlier_ones_and_only_once():
+    for index, term in enumerate(TERMS):
+        assert [later.name for later in TERMS[index + 1 :] if later.is_in(term.meaning)] == []
+    known = set()
+    assert [each.name for each in new_terms("Two logs.", known)] == ["Record", "Log"]
+    assert [each.name for each in new_terms("The log of a topic.", known)] == ["Topic"]
+
+
+def test_every_scene_names_a_page_that_exists():
+    answers = Path(__file__).parents[3] / "docs/answers"
+    assert all((answers / f"{scene.answer}.md").exists() for scene in SCENES.values())
