@@ -210,11 +210,10 @@ class ShareCoordinatorShard:
             decision.records.append(records.tombstone(key))
 
     def _initialized(self, key: SharePartitionKey, operation: str) -> ShareState:
-        state = self.summary(key)
-        if state is _NO_STATE:
+        if key not in self.states:
             text = f"{operation} operation on uninitialized share partition not allowed."
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
-        return state
+        return self.summary(key)
 
     def _record(
         self, key: SharePartitionKey, state: ShareState, update: Update, now: CurrentTime

@@ -110,9 +110,9 @@ class SharePartitionManager:
             self._leader(place, caller)
             validate(batches, may_renew=may_renew)
             led = self.led.get(SharePartitionKey(session.group_id, *place))
-            if batches and led is None:
-                raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record is in flight.")
-            if batches and led is not None:
+            if led is None:
+                raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            if batches:
                 led.acknowledge(session.member_id, batches, done)
             else:
                 done(None)

@@ -3,6 +3,7 @@ faults that are not copied. In virtual time.
 """
 
 import asyncio
+from random import Random
 from uuid import UUID
 
 from harness.share_worker import ACCEPT, RELEASE, queue_scenario, settled
@@ -299,3 +300,26 @@ async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, worl
     assert await other.take() == [(10, 10, 1)]
     await settled(queue.finished, lambda count: count == 5)
     assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+
+
+@queue_scenario(simulated="1")
+async def test_no_number_in_a_request_is_trusted(queue, world):
+    await queue.create(record_lock_duration_ms=1000)
+    await queue.put(*[7] * 30)
+    random, worker = Random(1), await queue.worker()
+    numbers = (-(2**31), -1, 0, 1, 3, 500, 2**31 - 1)
+    await worker.take(max_records=1)
+    for _ in range(300):
+        offsets = sorted(random.choices((-(2**63), -1, 2**63 - 1, *range(0, 210, 7)), k=2))
+        said = [(*offsets, random.choices((-128, 0, 1, 2, 3, 4), k=random.choice((0, 1, 1, 8))))]
+        fields = ("max_records", "batch_size", "min_bytes", "max_bytes")
+        await worker.fetch(
+            *said[: random.randrange(2)],
+            max_wait_ms=random.choice(numbers[:-1]),
+            share_acquire_mode=random.randrange(2),
+            **{name: random.choice(numbers) for name in fields},
+        )
+        assert worker.response.error_code == 0
+        for each in worker.partitions:
+            assert (each.error_code, each.acknowledge_error_code in (0, 42, 121)) == (0, True)
+            assert all(0 <= r.first_offset <= r.last_offset < 210 for r in each.acquired_records)
