@@ -11,7 +11,7 @@ PYTEST := $(BIN)/python -m pytest --quiet
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed security setting-effects tools metrics test-kit bench answers clean
+.PHONY: help run test check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit bench answers clean
 
 ##@ Every day
 
@@ -79,6 +79,9 @@ soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for lea
 
 mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
 	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
+
+operating: foreign  ## the steps of docs/operating.md, and the doctor on three nodes; a few minutes
+	$(PYTEST) tests/operating $(PYTEST_ARGS)
 
 security: foreign  ## every client over every kind of listener and mechanism; a few minutes
 	$(PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)

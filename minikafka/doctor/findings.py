@@ -1,4 +1,4 @@
-"""What an examination comes to. All text is plain: whoever shows it escapes it for his medium."""
+"""What an examination comes to. All text is plain: whoever shows it has to escape it."""
 
 from __future__ import annotations
 

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from minikafka.broker.configuration import Loaded, load
 from minikafka.broker.configuration_files import read_properties
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
-from minikafka.doctor.judging.host import judge_host
+from minikafka.doctor.judging.host import judge_closed_port, judge_host
 from minikafka.doctor.judging.quorum import judge_quorum
-from minikafka.doctor.observations import Address, Host, Visit
+from minikafka.doctor.observations import Address, Host, Visit, Voter
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, visit_all
+from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, knock, visit_all
+from minikafka.quorum.storage import OwnAddress
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.security.errors import SecurityConfigError
@@ -26,6 +27,8 @@ from minikafka.settings.keys.listeners import parse_host_and_port
 from minikafka.settings.keys.sasl import system_properties
 from minikafka.settings.text_file import TextFileError
 from minikafka_client.config import ClientConfig
+
+_UNSEEN_PROCESS: Final = "the node's open files: its process cannot be seen by this user from here."
 
 
 class NodeStart(NamedTuple):
@@ -58,19 +61,22 @@ async def examine_node(
     cluster_id = start.cluster_id or (None if host.process else os.environ.get("CLUSTER_ID"))
     report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
-    if bootstrap is None:
-        bootstrap = _own_address(settings, client_options)
+    unseen = [] if host.process else [_UNSEEN_PROCESS]
+    door = await _knock_at_own_port(settings, timeout_s)
+    if door is not None and door.obstacle is not None:
+        # Whatever has been found so far is the cause of that.
+        closed = [] if report.findings else [judge_closed_port(host, door)]
+        return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
+    bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
         why = "name a broker with -b, and a client's settings for TLS and SASL with -F"
-        return report + _unseen_process(host) + Report(unseen=(f"{UNSEEN_CLUSTER}: {why}.",))
-    outside = await examine_addresses(
-        bootstrap, client_options, timeout_s=timeout_s, watch_s=watch_s
+        return report + Report.of((), [*unseen, f"{UNSEEN_CLUSTER}: {why}."])
+    limits = {"timeout_s": timeout_s, "watch_s": watch_s}
+    return (
+        report
+        + Report.of((), unseen)
+        + await examine_addresses(bootstrap, client_options, **limits)
     )
-    if not any(each.code in ("refused", "silent") for each in outside.findings):
-        return report + _unseen_process(host) + outside
-    if report.findings:  # the closed port is their effect
-        return report + Report(unseen=outside.unseen)
-    return report + (outside if host.process else _not_running(start.file, host, bootstrap))
 
 
 def _wrong_setting(file: str, error: Exception) -> Finding:
@@ -85,18 +91,10 @@ def _misspelt(loaded: Loaded) -> Iterator[Finding]:
         yield Finding("unknown-setting", problem, remedy, (key,), is_note=True)
 
 
-def _unseen_process(host: Host) -> Report:
-    line = "the node's open files: its process is not to be seen by this user on this machine."
-    return Report(unseen=() if host.process else (line,))
-
-
-def _not_running(file: str, host: Host, bootstrap: str) -> Report:
-    problem = f"The node does not run: nothing answers at {bootstrap}."
-    remedy = (
-        f"Nothing was found that keeps user {host.user} from starting it; for another user, say "
-        "--user NAME. If it has ended by itself, the last line of its log says why."
-    )
-    return Report.of([Finding("not-running", problem, remedy, (file,))])
+async def _knock_at_own_port(settings: BrokerSettings, timeout_s: float) -> Visit | None:
+    """None if the node chooses its ports at the start."""
+    listeners = settings.broker_listeners() or settings.controller_listeners()
+    return await knock(_local(listeners[0]), timeout_s) if listeners[0].port else None
 
 
 def _local(listener: Listener) -> Address:
@@ -141,7 +139,16 @@ async def _examine_quorum(
         return Report(unseen=(f"the voters: {error}.",))
     finally:
         await scope.close()
-    return Report.of(judge_quorum(settings, host, voters, visits))
+    seen = [Voter(id_, visits[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
+    return Report.of(judge_quorum(settings, host, seen))
+
+
+def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:
+    """Whether this leads to the node's own controller once it runs."""
+    if OwnAddress(settings).is_meant(str(address)):
+        return voter_id in (None, settings.node_id)
+    ports = {each.port for each in settings.controller_listeners()}
+    return voter_id == settings.node_id and address.port in ports
 
 
 def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:

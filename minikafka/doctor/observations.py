@@ -68,6 +68,14 @@ class Way(NamedTuple):
     advertised: Mapping[int, Visit]
 
 
+class Voter(NamedTuple):
+    """Where a node's settings look for a controller: which one, unless it is a bootstrap server."""
+
+    node_id: int | None
+    visit: Visit
+    is_own: bool
+
+
 class RecordTimes(NamedTuple):
     """The timestamps of a partition's first record, and the largest, in ms since 1970."""
 

@@ -213,10 +213,10 @@ def is_sole_voter(settings: BrokerSettings) -> bool:
     voters = settings.controller_quorum_voters
     if voters:
         return [voter.id for voter in voters] == [settings.node_id]
-    return all(map(_OwnAddress(settings).is_meant, settings.controller_quorum_bootstrap_servers))
+    return all(map(OwnAddress(settings).is_meant, settings.controller_quorum_bootstrap_servers))
 
 
-class _OwnAddress:
+class OwnAddress:
     """The ways in which a file may name this node's own controller, as Kafka's sample file does."""
 
     def __init__(self, settings: BrokerSettings) -> None:

@@ -102,3 +102,18 @@ async def test_empty_voters_that_have_elected_each_other(tmp_path: Path) -> None
             assert "elected each other" in found(report, "stray-directories").remedy
     finally:
         cluster.kill()
+
+
+async def test_nodes_of_one_cluster_id_with_different_topics(tmp_path: Path) -> None:
+    """Each was made its own only voter."""
+    cluster = RunningCluster(tmp_path, 2)
+    try:
+        for node in cluster.nodes:
+            node.configure({"controller.quorum.voters": node.as_voter})
+            node.format_for(cluster.cluster_id, None)
+            node.start()
+        async with Admin(cluster.nodes[0].bootstrap) as admin:
+            await admin.create_topic(NewTopic("orders", 1, 1))
+        assert found(await examine(cluster.bootstrap), "topics-differ").subjects == ("orders",)
+    finally:
+        cluster.kill()

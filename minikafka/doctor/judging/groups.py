@@ -53,10 +53,9 @@ def standing(looks: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgres
     histories: dict[TopicPartition, list[PartitionProgress]] = {}
     owned = set()
     for look in looks:
-        is_queue = look.group_type == "share" and bool(look.group.members)
         for each in look.partitions:
             histories.setdefault(each.place, []).append(each)
-            if is_queue or each.member_id is not None:
+            if each.member_id is not None:
                 owned.add(each.place)
     return {
         place: history[-1]

@@ -8,15 +8,17 @@ from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.retention import is_nearly_full
+from minikafka.doctor.judging.way import obstacle_text
 from minikafka.doctor.judging.wording import counted, named, size, some
-from minikafka.doctor.observations import Directory, Host
+from minikafka.doctor.observations import Directory, Host, Visit
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
 _USUAL_FILE_LIMIT: Final = 1024
-_CROWDED: Final = 0.7
-"""A node keeps a part of its descriptors from connections, so these never take all."""
+_CROWDED: Final = 0.8
+_CROWDED_BY_CONNECTIONS: Final = 0.5
+"""minikafka keeps the other descriptors for its files, and refuses clients soon after this."""
 ANOTHER_CLUSTER: Final = (
     "Mount the volume that belongs to this node, or give it the cluster id that the volume has. "
     "If its data are not needed, move the whole directory aside; never edit or delete "
@@ -41,6 +43,19 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
     yield from _open_files(host)
 
 
+def judge_closed_port(host: Host, visit: Visit) -> Finding:
+    """For a node whose own listener takes no connection, and no cause was found."""
+    problem, at = f"at {visit.address} {obstacle_text(visit)}.", (str(visit.address),)
+    if host.process is not None:
+        remedy = "It is starting, or waits for a majority of the voters: its log says which."
+        return Finding("not-ready", f"The node runs, but {problem}", remedy, at)
+    remedy = (
+        f"Nothing was found that keeps user {host.user} from starting it; if another user runs "
+        "it, say --user NAME. If it has ended by itself, the last line of its log says why."
+    )
+    return Finding("not-running", f"The node does not run: {problem}", remedy, at)
+
+
 def _access(host: Host, directory: Directory) -> Iterator[Finding]:
     path = directory.path
     if directory.is_read_only:
@@ -55,10 +70,10 @@ def _access(host: Host, directory: Directory) -> Iterator[Finding]:
         first, owner = directory.forbidden[0]
         user, quoted = shlex.quote(host.user), shlex.quote(path)
         if not first.startswith(path):
-            remedy = f"Make the directory for him, `install -d -o {user} {quoted}`, and let him "
+            remedy = f"Make the directory, `install -d -o {user} {quoted}`, and let that user "
             remedy += "pass through those above it."
         elif owner == host.user:
-            remedy = f"Give the owner his permissions back: `chmod -R u+rwX {quoted}`."
+            remedy = f"Give the permissions back: `chmod -R u+rwX {quoted}`."
         else:
             remedy = f"Run the node as {owner}, or hand the data over: `chown -R {user} {quoted}`."
         yield Finding(
@@ -165,24 +180,23 @@ def _space(directory: Directory) -> Iterator[Finding]:
 
 def _open_files(host: Host) -> Iterator[Finding]:
     process = host.process
-    limit = host.file_limit if process is None else process.file_limit
-    segment_count = sum(each.segment_count for each in host.directories)
-    if process is not None and process.file_count > _CROWDED * limit:
-        use = f"{process.file_count:,} are open, {process.socket_count:,} of them connections"
-    elif 0 < limit <= _USUAL_FILE_LIMIT or 0 < _CROWDED * limit < segment_count:
-        use = f"each connection takes one, and so may each of {counted(segment_count, 'segment')}"
+    cause = "A larger segment.bytes or segment.ms makes fewer segments."
+    if process is None:
+        limit, count = host.file_limit, sum(each.segment_count for each in host.directories)
+        is_crowded = 0 < _CROWDED * limit < count
+        use = f"each connection takes one, and so may each of {counted(count, 'segment')}"
     else:
-        return
-    is_leak = process is not None and 2 * process.socket_count > _CROWDED * limit
-    cause = (
-        "Find the client that leaks connections (`ss -tn`), and bound it by max.connections.per.ip."
-        if is_leak
-        else "A larger segment.bytes or segment.ms makes fewer segments."
-    )
-    yield Finding(
-        "open-files",
-        f"The node's limit of open files is {limit}, and {use}: it is near to "
-        '"Too many open files".',
-        "Raise the hard limit: LimitNOFILE=100000 in its unit, `--ulimit nofile=100000` for a "
-        f"container, `ulimit -n 100000` in a shell. {cause}",
-    )
+        limit = process.file_limit
+        is_crowded = process.file_count > _CROWDED * limit
+        use = f"{process.file_count:,} are open, {process.socket_count:,} of them connections"
+        if process.socket_count > _CROWDED_BY_CONNECTIONS * limit:
+            is_crowded = True
+            cause = "Find who leaks connections (`ss -tn`), and set max.connections.per.ip."
+    if is_crowded or 0 < limit <= _USUAL_FILE_LIMIT:
+        yield Finding(
+            "open-files",
+            f"The node's limit of open files is {limit}, and {use}: beyond it a node refuses "
+            'clients, or ends with "Too many open files".',
+            "Raise the hard limit: LimitNOFILE=100000 in its unit, `--ulimit nofile=100000` for a "
+            f"container, `ulimit -n 100000` in a shell. {cause}",
+        )

@@ -2,69 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of
 from minikafka.doctor.judging.way import obstacle_text
-from minikafka.doctor.observations import ANOTHER_NODE, Address, Host, Visit
+from minikafka.doctor.observations import ANOTHER_NODE, Host, Visit, Voter
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
+_NO_MAJORITY: Final = (
+    "There is no majority of the voters, without which a node keeps its port closed"
+)
+
 
 def judge_quorum(
-    settings: BrokerSettings,
-    host: Host,
-    voters: Mapping[Address, int | None],
-    visits: Mapping[Address, Visit],
+    settings: BrokerSettings, host: Host, voters: Sequence[Voter]
 ) -> Iterator[Finding]:
-    """`voters` has the id that each address is meant to have; None for a bootstrap server."""
+    """A node that does not run is no trouble of the quorum's: its vote comes with its start."""
     is_static = bool(settings.controller_quorum_voters)
     key = f"controller.quorum.{'voters' if is_static else 'bootstrap.servers'}"
     cluster_id = cluster_id_of(host)
-    yield from _other_clusters(host, visits, cluster_id)
-    troubles = {
-        address: trouble
-        for address, voter_id in voters.items()
-        if (trouble := _trouble(visits[address], voter_id, cluster_id)) is not None
-    }
-    has_leader = any(visits[each].leader_id >= 0 for each in voters if each not in troubles)
-    is_down = host.process is None
-    if is_down and settings.is_controller:
-        # Its own vote comes with its start.
-        own_ports = {each.port for each in settings.controller_listeners()}
-        troubles = {
-            address: trouble
-            for address, trouble in troubles.items()
-            if voters[address] not in (None, settings.node_id) or address.port not in own_ports
-        }
-    told = "; ".join(
-        f"{'' if voters[at] is None else f'voter {voters[at]} '}at {at} {text}"
-        for at, text in troubles.items()
-    )
+    yield from _other_clusters(host, [each.visit for each in voters], cluster_id)
+    troubles, has_leader = {}, False
+    for voter in voters:
+        trouble = _trouble(voter.visit, voter.node_id, cluster_id)
+        if trouble is None:
+            has_leader |= voter.visit.leader_id >= 0
+        elif not voter.is_own or host.process is not None:
+            name = "the one" if voter.node_id is None else f"voter {voter.node_id}"
+            troubles[str(voter.visit.address)] = f"{name} at {voter.visit.address} {trouble}"
+    told = "; ".join(troubles.values())
     remedy = (
         f"Start the voters that are down, and check that {key} has the host and port of each "
         "one's controller listener, the same on every node."
     )
-    subjects = tuple(map(str, troubles))
     if troubles and not has_leader and (not is_static or 2 * len(troubles) >= len(voters)):
-        problem = (
-            f"No majority of the voters can be reached, so the node's port stays closed: {told}."
-        )
-        yield Finding("no-majority", problem, remedy, subjects)
+        yield Finding("no-majority", f"{_NO_MAJORITY}: {told}.", remedy, tuple(troubles))
     elif troubles:
-        yield Finding(
-            "voter-unreachable", f"Not all of {key} is in order: {told}.", remedy, subjects
-        )
-    elif voters and not has_leader and not is_down:
-        yield Finding(
-            "no-majority",
-            "The controllers that can be reached have no leader: they lack a majority of the "
-            "voters, so the node's port stays closed.",
-            f"{remedy} The node's log says whom it waits for.",
-        )
+        problem = f"Not all of {key} can be reached: {told}."
+        yield Finding("voter-unreachable", problem, remedy, tuple(troubles))
+    elif voters and not has_leader and host.process is not None:
+        problem = f"{_NO_MAJORITY}: the controllers that answer have no leader."
+        yield Finding("no-majority", problem, f"{remedy} The node's log says whom it waits for.")
 
 
 def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str | None:
@@ -81,9 +63,9 @@ def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str 
 
 
 def _other_clusters(
-    host: Host, visits: Mapping[Address, Visit], cluster_id: str | None
+    host: Host, visits: Sequence[Visit], cluster_id: str | None
 ) -> Iterator[Finding]:
-    for visit in visits.values():
+    for visit in visits:
         if visit.is_controller and cluster_id and visit.cluster_id not in (None, cluster_id):
             path = host.directories[0].path
             yield Finding(

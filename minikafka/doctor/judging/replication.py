@@ -51,13 +51,20 @@ def _live_brokers(state: ClusterState) -> set[int]:
     return {each.node_id for each in state.health.overview.brokers if not each.is_fenced}
 
 
+def _holders(state: ClusterState) -> set[int]:
+    partitions = (
+        each for topic in state.health.topics.values() for each in topic.partitions.values()
+    )
+    return {broker_id for each in partitions for broker_id in each.replicas}
+
+
 def _hidden_brokers(state: ClusterState) -> set[int]:
-    """The nodes that have just fetched the metadata log, and that this client is not told of."""
+    """Those that hold replicas and have just fetched the metadata log, but are not listed."""
     quorum = state.health.overview.quorum
     nodes = [] if quorum is None else [*quorum.voters, *quorum.observers]
     now_ms = max((each.last_fetch_ms for each in nodes), default=0)
     up = {each.replica_id for each in nodes if now_ms - each.last_fetch_ms < _FETCH_TIMEOUT_MS}
-    return up.difference(each.node_id for each in state.health.overview.brokers)
+    return (up & _holders(state)).difference(each.node_id for each in state.health.overview.brokers)
 
 
 def _partition(state: ClusterState, place: TopicPartition) -> PartitionInfo:
@@ -70,10 +77,8 @@ def _texts(values: Iterable[object]) -> tuple[str, ...]:
 
 def _nodes(state: ClusterState) -> Iterator[Finding]:
     health = state.health
-    known = {each.node_id for each in health.overview.brokers}
-    for topic in health.topics.values():
-        known.update(*(each.replicas for each in topic.partitions.values()))
-    if hidden := sorted(known & _hidden_brokers(state)):
+    known = _holders(state).union(each.node_id for each in health.overview.brokers)
+    if hidden := sorted(_hidden_brokers(state)):
         yield Finding(
             "listener-missing",
             f"Clients of this listener are told no address of {named('broker', hidden)}, which is "
@@ -125,7 +130,7 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
 
 
 def _internal_topics(state: ClusterState) -> Iterator[Finding]:
-    count = len(_live_brokers(state))
+    count = len(_live_brokers(state) | _hidden_brokers(state))
     there = f"{counted(count, 'broker')} {'is' if count == 1 else 'are'} up"
     for key, (topic, users) in INTERNAL_TOPICS.items():
         factor = _largest(state, key)
@@ -142,7 +147,7 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
             (key,),
             is_note=not is_missed,
         )
-    if (factor := _largest(state, DEFAULT_FACTOR)) > len(state.health.overview.brokers):
+    if (factor := _largest(state, DEFAULT_FACTOR)) > max(count, len(state.health.overview.brokers)):
         yield Finding(
             "default-replicas",
             f"{DEFAULT_FACTOR} is {factor} and {there}: topics cannot be created with the default.",

@@ -39,10 +39,8 @@ async def observe_activity(
 ) -> Activity:
     """Ends at once if no group is behind and no transaction is open. Raises ClientError."""
     now = asyncio.get_running_loop().time
-    types = {each.group_id: each.group_type for each in groups}
     looks = {
-        each.group.group_id: [each]
-        for each in await _look(survey, _liveliest(survey, groups), types)
+        name: [each] for name, each in (await _look(survey, _liveliest(survey, groups))).items()
     }
     blocked = await _blocked_partitions(survey)
     watched = [name for name in looks if is_worth_watching(looks[name])]
@@ -55,7 +53,7 @@ async def observe_activity(
     began = now()
     while (watched or blocked) and now() - began < watch_s:
         await asyncio.sleep(_PAUSE_S)
-        seen = {each.group.group_id: each for each in await _look(survey, watched, types)}
+        seen = await _look(survey, watched)
         for name in watched:
             if name in seen:
                 looks[name].append(seen[name])
@@ -80,9 +78,8 @@ def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
     return [each.group_id for each in ordered[:_GROUPS_MAX]]
 
 
-async def _look(survey: Survey, names: Sequence[str], types: Mapping[str, str]) -> list[GroupLag]:
-    found = await group_lags(survey, names) if names else []
-    return [each._replace(group_type=types[each.group.group_id]) for each in found]
+async def _look(survey: Survey, names: Sequence[str]) -> dict[str, GroupLag]:
+    return {each.group.group_id: each for each in await group_lags(survey, names)}
 
 
 async def _offsets(

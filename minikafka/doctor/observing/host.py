@@ -18,13 +18,13 @@ from minikafka.doctor.observations import Directory, Host, Process
 from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.log.partition_directories import STRAY_SUFFIX
 from minikafka.log.segment_files import LOG_SUFFIX
+from minikafka.quorum.committed import CONFLICT_FILE
 from minikafka.quorum.storage import METADATA_LOG
 from minikafka.raft.election_state import FILE_NAME as QUORUM_STATE
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
-CONFLICT_FILE: Final = "metadata-conflict"
 _LOCK: Final = ".lock"
 _ENTRIES_MAX: Final = 200_000
 """Of one log directory: about a second's work."""

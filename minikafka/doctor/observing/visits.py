@@ -103,7 +103,7 @@ async def visit_all(
 
 
 async def _visit(address: Address, visitor: Visitor, expected_ids: Collection[int]) -> Visit:
-    visit = await _knock(address, visitor.timeout_s)
+    visit = await knock(address, visitor.timeout_s)
     if visit.obstacle is not None:
         return visit
     try:
@@ -125,8 +125,8 @@ async def _visit(address: Address, visitor: Visitor, expected_ids: Collection[in
         return visit._replace(obstacle=obstacle, detail=" or ".join(mechanisms))
 
 
-async def _knock(address: Address, timeout_s: float) -> Visit:
-    """The name and the port."""
+async def knock(address: Address, timeout_s: float) -> Visit:
+    """A visit that ends after the name and the port."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):

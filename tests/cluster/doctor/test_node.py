@@ -135,8 +135,10 @@ async def test_few_descriptors_and_leaked_connections(own_broker: RunningBroker)
     resource.prlimit(own_broker.pid, resource.RLIMIT_NOFILE, (1024, 1024))
     assert "limit of open files is 1024" in (await examine_at_home(own_broker)).summary
     with ExitStack() as stack:
-        for _ in range(730):
+        for _ in range(530):
             stack.enter_context(socket.create_connection((own_broker.host, own_broker.port)))
+        with own_broker.connect() as last:
+            last.api_versions()  # all before it have been accepted
         finding = found(await examine_at_home(own_broker), "open-files")
     assert "of them connections" in finding.problem
     assert "max.connections.per.ip" in finding.remedy

@@ -11,10 +11,16 @@ import aiokafka
 import pytest
 from harness.broker import RunningBroker
 from harness.examinations import codes, examine, found, until_found
+from harness.peer import Peer
 
 from minikafka.doctor import Report, examine_cluster
+from minikafka.protocol.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    Subtopology,
+    Topology,
+)
 from minikafka.runtime.clock import WALL_TIME_NS
-from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
+from minikafka_client import Admin, Consumer, NewTopic, Producer, ShareConsumer, TopicPartition
 
 HOUR_MS = 3_600_000
 DAY_MS = 24 * HOUR_MS
@@ -193,3 +199,35 @@ async def test_groups_that_stand_among_one_that_works(broker: RunningBroker, adm
     assert "max.poll.interval.ms" in found(report, "rebalancing").remedy
     assert "`minikafka groups describe 'stuck $(x)'`" in found(report, "group-stands").remedy
     assert "idle" in found(report, "no-members").subjects
+
+
+async def test_a_queue_that_stands_and_a_streams_group_without_its_topic(
+    broker: RunningBroker, admin: Admin
+) -> None:
+    await admin.create_topic(NewTopic("jobs", 1))
+    await write(broker, "jobs", *[now_ms() - HOUR_MS] * 20)
+    join = StreamsGroupHeartbeatRequest(
+        group_id="counting",
+        member_id="thread-1",
+        process_id="process-1",
+        rebalance_timeout_ms=60_000,
+        topology=Topology(
+            subtopologies=[Subtopology(subtopology_id="0", source_topics=["absent"])]
+        ),
+        active_tasks=[],
+        standby_tasks=[],
+        warmup_tasks=[],
+    )
+    async with ShareConsumer(broker.bootstrap, "jobs", group="workers", start="earliest") as worker:
+        await anext(aiter(worker))  # and never finishes it
+
+        async def consult() -> Report:
+            with Peer(broker.host, broker.port, 30) as peer:
+                assert peer.call(join, 0).error_code == 0
+            return await examine(broker.bootstrap, watch_s=WATCH_S)
+
+        report = await until_found(consult, "queue-stands", "streams-group-not-ready")
+    assert (
+        "workers has workers and a backlog of 20 records" in found(report, "queue-stands").problem
+    )
+    assert found(report, "streams-group-not-ready").subjects == ("counting",)

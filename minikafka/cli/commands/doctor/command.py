@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+import math
+import os
 import shutil
 import sys
 import textwrap
@@ -22,7 +24,7 @@ from minikafka.doctor.observing.host import User
 
 def run(options: Namespace) -> int:
     """Examine what the options name."""
-    if options.timeout <= 0:
+    if not 0 < options.timeout < math.inf:
         raise UsageError("--timeout wants more than 0 seconds")
     if options.file is None and (options.overrides or options.cluster_id or options.user):
         raise UsageError("--override, --cluster-id and --user go with a server.properties")
@@ -31,6 +33,8 @@ def run(options: Namespace) -> int:
     limits = {"timeout_s": options.timeout, "watch_s": options.watch}
     # What clients would log while they try is what the report says.
     logging.disable(logging.ERROR)
+    # No process ends before its lookups of names do, and glibc's try each server for 10 s.
+    os.environ.setdefault("RES_OPTIONS", f"timeout:{math.ceil(options.timeout / 2)} attempts:1")
 
     async def work() -> int:
         if options.file is None:
@@ -43,7 +47,6 @@ def run(options: Namespace) -> int:
             print_json(_as_json(report))
         else:
             _print(report)
-        sys.stdout.flush()  # the process outlasts a name server that does not answer
         return FAILED if report.findings else OK
 
     try:

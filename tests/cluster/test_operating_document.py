@@ -1,0 +1,17 @@
+"""One node as docs/operating.md sets it up, backs it up and restores it; `make operating` has more."""
+
+import pytest
+from harness.machines import assert_orders, block, machines, write_orders
+
+pytestmark = pytest.mark.own_broker
+
+
+async def test_a_node_under_its_unit_is_backed_up_and_restored() -> None:
+    with machines(1) as (machine,):
+        machine.set_up()
+        await write_orders(machine, b"saved")
+        machine.run(block("Back up and restore", 0))
+        await write_orders(machine, b"lost")
+        machine.run(block("Back up and restore", 1))
+        await assert_orders(machine, b"saved")
+        assert (machine.root / "var/lib/minikafka/data/meta.properties").owner() == machine.user

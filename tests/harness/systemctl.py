@@ -1,0 +1,79 @@
+"""Stands in for `systemctl` where no systemd runs: `python systemctl.py UNIT_FILE VERB …`.
+
+It starts the unit's command as its user and with its limit of files, waits for READY=1 if its type
+is notify, and fails if a stop does not end in time. It knows nothing of sandboxes and restarts.
+"""
+
+import os
+import pwd
+import resource
+import select
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+PATIENCE_S = 90
+
+
+def read_unit(unit: Path) -> dict[str, str]:
+    """The last value of each key, drop-ins included."""
+    files = [unit, *sorted(unit.with_suffix(".service.d").glob("*.conf"))]
+    lines = (line for file in files for line in file.read_text().splitlines())
+    return dict(line.split("=", 1) for line in lines if "=" in line)
+
+
+def start(unit: Path) -> None:
+    values = read_unit(unit)
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    limit = min(int(values["LimitNOFILE"]), hard_limit)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    user = pwd.getpwnam(values["User"])
+    as_user = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
+    with (
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager,
+        unit.with_suffix(".journal").open("ab") as journal,
+    ):
+        manager.bind(f"\0minikafka-test-{os.getpid()}")
+        process = subprocess.Popen(
+            shlex.split(values["ExecStart"]),
+            stdin=subprocess.DEVNULL,
+            stdout=journal,
+            stderr=journal,
+            cwd="/",
+            env=os.environ | {"NOTIFY_SOCKET": f"@minikafka-test-{os.getpid()}"},
+            umask=int(values["UMask"], 8),
+            **({} if user.pw_uid == os.geteuid() else as_user),  # type: ignore[call-overload]  # by name
+        )
+        unit.with_suffix(".pid").write_text(str(process.pid))
+        ended = os.pidfd_open(process.pid)
+        while values["Type"] == "notify":
+            ready, _, _ = select.select([manager.fileno(), ended], [], [], PATIENCE_S)
+            if manager.fileno() not in ready:
+                sys.exit(f"the start has failed:\n{unit.with_suffix('.journal').read_text()}")
+            if b"READY=1" in manager.recv(4096).split():
+                return
+
+
+def stop(unit: Path, number: int = signal.SIGTERM) -> None:
+    with suppress(FileNotFoundError, ProcessLookupError):
+        pid = int(unit.with_suffix(".pid").read_text())
+        unit.with_suffix(".pid").unlink()
+        process = os.pidfd_open(pid)
+        signal.pidfd_send_signal(process, number)
+        has_ended = select.select([process], [], [], PATIENCE_S)[0]
+        os.close(process)
+        if not has_ended:
+            sys.exit("the stop has timed out")
+
+
+if __name__ == "__main__":
+    unit_file, verb = Path(sys.argv[1]), sys.argv[2]
+    assert verb in ("daemon-reload", "enable", "start", "stop", "restart"), verb
+    if verb in ("stop", "restart"):
+        stop(unit_file)
+    if verb in ("start", "restart") or "--now" in sys.argv:
+        start(unit_file)

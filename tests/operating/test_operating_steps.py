@@ -1,0 +1,137 @@
+"""The steps of docs/operating.md, run by a shell as they stand."""
+
+import re
+import shutil
+import subprocess
+
+import pytest
+from harness import apache
+from harness.broker import PROJECT
+from harness.machines import Machine, assert_orders, block, machines, write_orders
+
+from minikafka_client import Admin, NewTopic
+
+EARLIER_RELEASE = "be63304"
+UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
+
+
+async def test_a_node_is_watched_and_gets_other_disks() -> None:
+    with machines(1) as (machine,):
+        machine.set_up()
+        await write_orders(machine, b"first")
+        said = machine.run(block("Watch"))
+        assert "Nothing is wrong." in said
+        assert "billing" in said
+        machine.run(block("Another disk", 0))
+        async with Admin(machine.bootstrap) as admin:
+            await admin.create_topic(NewTopic("later", 1))
+        assert (machine.root / "mnt/disk2/minikafka/later-0").is_dir()
+        machine.run(block("Another disk", 1))
+        shutil.rmtree(machine.root / "var/lib/minikafka/data")
+        await assert_orders(machine, b"first")
+
+
+def verify_unit(machine: Machine) -> None:
+    done = subprocess.run(
+        ["systemd-analyze", "verify", machine.unit], capture_output=True, text=True, check=False
+    )
+    # It finds fault with `nobody`, who stands in for the page's user.
+    lines = [line for line in done.stderr.splitlines() if "Special user nobody" not in line]
+    assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
+
+
+def test_systemd_takes_the_unit() -> None:
+    with machines(1) as (machine,):
+        machine.set_up()
+        verify_unit(machine)
+
+
+@pytest.mark.parametrize("quorum", ["bootstrap.servers=", "voters=1@"])
+async def test_one_node_becomes_three_which_survive_the_first(quorum: str) -> None:
+    heading = "From one node to three"
+    with machines(3) as (first, *others):
+        first.borrow_software()
+        first.run(block("Install", 1).replace("bootstrap.servers=", quorum) + block("Install", 2))
+        await write_orders(first, b"alone")
+        if quorum.startswith("voters"):
+            first.run(block(heading, 0))
+        for machine in others:
+            machine.set_up()
+            machine.run(block(heading, 1))
+        for machine in (first, *others):
+            machine.run(block(heading, 2))
+        assert "Nothing is wrong.\n" in first.run(block(heading, 3))
+
+        others[0].run(block("Back up and restore", 0) + UNTIL_HEALTHY)
+        await write_orders(first, b"three")
+        others[0].run(block("Back up and restore", 1) + UNTIL_HEALTHY)
+        first.run("systemctl stop minikafka")
+        await write_orders(others[0], b"two")
+        await assert_orders(others[0], b"alone", b"three", b"two")
+
+
+async def test_a_whole_cluster_is_taken_back() -> None:
+    heading = "From one node to three"
+    with machines(3) as (first, *others):
+        for machine in (first, *others):
+            machine.set_up()
+        for machine in others:
+            machine.run(block(heading, 1))
+        for machine in (first, *others):
+            machine.run(block(heading, 2))
+        await write_orders(first, b"saved")
+        for number in (0, 1):
+            stop, *copying, start = block("Back up and restore", number).splitlines()
+            for machine in (first, *others):
+                machine.run(stop)
+            for machine in (first, *others):
+                machine.run("\n".join(copying))
+            # A start returns only when there is a majority.
+            for machine in others:
+                machine.run(f"{start} > /dev/null 2>&1 &")
+            first.run(f"{start}\n{UNTIL_HEALTHY}")
+            await assert_orders(first, b"saved")
+            await write_orders(first, b"later")
+
+
+async def test_an_earlier_release_is_installed_and_upgraded() -> None:
+    with machines(1) as (machine,):
+        clone = machine.root / "minikafka"
+
+        def check_out(commit: str) -> None:
+            shutil.rmtree(clone, ignore_errors=True)
+            clone.mkdir()
+            archive = subprocess.check_output(["git", "archive", commit], cwd=PROJECT)
+            subprocess.run(["tar", "-x", "-C", clone], input=archive, check=True)
+
+        check_out(EARLIER_RELEASE)
+        machine.run(block("Install", 0) + block("Install", 1))
+        machine.run(block("Install", 2).replace("Type=notify", "Type=exec"))
+        machine.run("seq 2 | minikafka produce orders")
+        machine.run("minikafka groups reset-offsets billing --topic orders --to-offset 1 --execute")
+        check_out("HEAD")
+        machine.run(block("Upgrade"))
+        machine.run(block("Install", 2).replace("enable --now", "restart"))
+        assert "switched off" in machine.run("minikafka doctor")
+        page = (PROJECT / "docs/upgrading.md").read_text()
+        machine.run(re.findall(r"^ +(minikafka cluster features .*)", page, re.MULTILINE)[0])
+        await write_orders(machine, b"3")
+        await assert_orders(machine, b"1", b"2", b"3")
+        assert machine.run("minikafka doctor") == "Nothing is wrong.\n"
+
+
+async def test_a_node_becomes_apache_kafka_and_comes_back() -> None:
+    apache.install()
+    with machines(1, as_ourselves=True) as (machine,):  # the jars are in our home
+        machine.set_up()
+        kafka = apache.command("kafka.Kafka", [], apache.TOOL_FLAGS)
+        machine.add_program("/opt/kafka/bin/kafka-server-start.sh", kafka)
+        await write_orders(machine, b"ours")
+        machine.run(block("To Apache Kafka and back", 0))
+        verify_unit(machine)
+        assert "java" in machine.run("cat /proc/$(cat /etc/systemd/system/minikafka.pid)/comm")
+        await write_orders(machine, b"theirs")
+        machine.run("minikafka doctor /etc/minikafka/server.properties")
+        machine.run(block("To Apache Kafka and back", 1))
+        await write_orders(machine, b"again")
+        await assert_orders(machine, b"ours", b"theirs", b"again")
