@@ -71,11 +71,9 @@ async def examine_node(
     if bootstrap is None:
         why = "name a broker with -b, and a client's settings for TLS and SASL with -F"
         return report + Report.of((), [*unseen, f"{UNSEEN_CLUSTER}: {why}."])
-    limits = {"timeout_s": timeout_s, "watch_s": watch_s}
-    return (
-        report
-        + Report.of((), unseen)
-        + await examine_addresses(bootstrap, client_options, **limits)
+    report += Report.of((), unseen)
+    return report + await examine_addresses(
+        bootstrap, client_options, timeout_s=timeout_s, watch_s=watch_s
     )
 
 

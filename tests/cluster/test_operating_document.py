@@ -1,4 +1,4 @@
-"""One node as docs/operating.md sets it up, backs it up and restores it; `make operating` has more."""
+"""One node, set up, backed up and restored by docs/operating.md; `make operating` has more."""
 
 import pytest
 from harness.machines import assert_orders, block, machines, write_orders

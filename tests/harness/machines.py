@@ -13,10 +13,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
+
 from harness import systemctl
 from harness.broker import PROJECT, free_port
 from harness.documents import shell_blocks
-
 from minikafka_client import Admin, Producer, TopicPartition
 
 FOLDERS = ("etc/systemd/system", "var/backups", "var/lib", "usr/local/bin", "mnt/larger", "opt")

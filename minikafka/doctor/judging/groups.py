@@ -153,7 +153,7 @@ def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -
     elif states.issubset(_REBALANCING) or _keeps_losing_members(looks, is_stuck=bool(stuck)):
         yield Finding(
             "rebalancing",
-            f"Group {group_id} keeps rebalancing: it has not come to rest in the {watched} watched.",
+            f"Group {group_id} keeps rebalancing: it came to no rest in the {watched} watched.",
             f"{_TOO_SLOW} One that has died holds a rebalance up for session.timeout.ms. "
             f"{describe} shows the members.",
             (group_id,),

@@ -50,8 +50,8 @@ def judge_closed_port(host: Host, visit: Visit) -> Finding:
         remedy = "It is starting, or waits for a majority of the voters: its log says which."
         return Finding("not-ready", f"The node runs, but {problem}", remedy, at)
     remedy = (
-        f"Nothing was found that keeps user {host.user} from starting it; if another user runs "
-        "it, say --user NAME. If it has ended by itself, the last line of its log says why."
+        f"User {host.user} may write its data; if another user starts it, check that one's "
+        "permissions by --user NAME. If it has ended by itself, the last line of its log says why."
     )
     return Finding("not-running", f"The node does not run: {problem}", remedy, at)
 
