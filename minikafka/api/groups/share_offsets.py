@@ -104,7 +104,9 @@ async def delete_share_group_offsets(
         response.responses.append(answer)
         if isinstance(topic, KafkaError):
             _fail(answer, topic)
-        else:
+        elif topic.topic_id in outcomes:
             answer.topic_id = topic.topic_id
-            _fail(answer, outcomes.get(topic.topic_id, nothing))
+            _fail(answer, outcomes[topic.topic_id])
+        else:
+            _fail(answer, nothing)
     return response

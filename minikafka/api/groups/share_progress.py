@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final
 
-from minikafka.api.groups.group_ids import require_group_id
 from minikafka.api.partitions.offsets import CONSUMER, EARLIEST, LATEST
 from minikafka.coordinators.share.state import SharePartitionKey
 from minikafka.dispatch.context import RequestContext
@@ -82,10 +81,9 @@ async def describe_share_group_offsets(
 async def _describe(
     context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
 ) -> DescribeShareGroupOffsetsResponseGroup:
-    """Raises KafkaError 14, 15, 16, 24, 30."""
+    """Raises KafkaError 14, 15, 16, 30."""
     services, group_id = context.services, group.group_id
     context.caller.require(Right.DESCRIBE_GROUP, group_id)
-    require_group_id(group_id)
     described = DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
     asked: list[tuple[SharePartitionKey, str, DescribeShareGroupOffsetsResponsePartition]] = []
     for name, indexes in await _wanted(context, group):

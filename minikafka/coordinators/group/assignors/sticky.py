@@ -14,7 +14,7 @@ from typing import NamedTuple, TypeAlias
 from minikafka.coordinators.group.assignors.least_loaded import LeastLoaded
 
 Task: TypeAlias = tuple[int, str]
-"""(partition, subtopology id): in this order every subtopology is spread over the members."""
+"""(partition, subtopology id): who keeps its first ones keeps some of every subtopology."""
 
 
 class StreamThread(NamedTuple):
@@ -53,7 +53,7 @@ def _assign_active(before: Threads, after: Threads, tasks: Sequence[Task]) -> No
                 active.append(task)
                 del free[task]
     least_loaded = LeastLoaded(_loads(after))
-    for task in free:
+    for task in sorted(free, key=lambda task: task[::-1]):  # one subtopology after the other
         after[least_loaded.take()].active.append(task)
 
 

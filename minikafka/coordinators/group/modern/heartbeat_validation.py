@@ -22,10 +22,10 @@ def require(condition: bool, reason: str) -> None:
 
 
 def check_names(group_id: str, member_id: str | None, rack_id: str | None) -> None:
-    """Raises KafkaError 42 if one that is given is empty."""
-    require(group_id != "", "GroupId can't be empty.")
-    require(member_id != "", "MemberId can't be empty.")
-    require(rack_id != "", "RackId can't be empty.")
+    """Raises KafkaError 42 if one that is given is empty, or blank."""
+    require(bool(group_id.strip()), "GroupId can't be empty.")
+    require(member_id is None or bool(member_id.strip()), "MemberId can't be empty.")
+    require(rack_id is None or bool(rack_id.strip()), "RackId can't be empty.")
 
 
 def check_epoch(group: ModernGroup[Any], member: ModernMember, received: int, owned: Owned) -> None:

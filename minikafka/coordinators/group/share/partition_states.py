@@ -98,8 +98,6 @@ def announce_alteration(
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
     draft = GroupDraft(group, decision)
     want(state, draft, names)
-    if is_new and draft.group is group:
-        draft.write(group.partitions.record(group_id, state.topics))
     return awaited(draft.group)
 
 

@@ -154,11 +154,8 @@ def _metadata(
 ) -> StreamsGroupMemberMetadataValue:
     """What is known of the member now: null stands for what was said before."""
     known = StreamsGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
-    timeout_ms, endpoint, tags = (
-        request.rebalance_timeout_ms,
-        request.user_endpoint,
-        request.client_tags,
-    )
+    timeout_ms = request.rebalance_timeout_ms
+    endpoint, tags = request.user_endpoint, request.client_tags
     return StreamsGroupMemberMetadataValue(
         instance_id=None,
         rack_id=request.rack_id or known.rack_id,
@@ -190,7 +187,8 @@ def _response(
     member = group.members[request.member_id]
     current = member.assignment
     announcements = _announcements(state, request)
-    announcements.note(group, before, member)
+    known = None if request.member_epoch == JOIN_EPOCH else before
+    announcements.note(group, known, member)
     response = StreamsGroupHeartbeatResponse(
         member_id=member.member_id,
         member_epoch=current.epoch,
@@ -200,8 +198,7 @@ def _response(
         status=_statuses(state, group, member, delayed_by, announcements.shutdown_requester),
         endpoint_information_epoch=announcements.endpoint_epoch,
     )
-    joins = request.member_epoch == JOIN_EPOCH
-    if joins or before is None or not current.has_same_partitions(before.assignment):
+    if known is None or not current.has_same_partitions(known.assignment):
         response.active_tasks = task_ids(TaskIds, current.partitions, ACTIVE)
         response.standby_tasks = task_ids(TaskIds, current.partitions, STANDBY)
         response.warmup_tasks = []

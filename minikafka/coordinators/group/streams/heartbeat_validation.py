@@ -21,6 +21,8 @@ if TYPE_CHECKING:
         Topology,
     )
 
+_LEAVE_STATIC_EPOCH = -2
+
 
 def check_request(request: StreamsGroupHeartbeatRequest) -> None:
     """Raises KafkaError 42, 130."""
@@ -30,7 +32,10 @@ def check_request(request: StreamsGroupHeartbeatRequest) -> None:
     require(not request.warmup_tasks, "WarmupTasks are not supported yet.")
     check_names(request.group_id, request.member_id, request.rack_id)
     epoch = request.member_epoch
-    require(epoch >= LEAVE_EPOCH, f"MemberEpoch is {epoch}, but must be at least -1.")
+    require(epoch != _LEAVE_STATIC_EPOCH, "InstanceId can't be null.")
+    require(
+        epoch >= LEAVE_EPOCH, f"MemberEpoch is {epoch}, but must be greater than or equal to -2."
+    )
     lists = {
         "ActiveTasks": request.active_tasks,
         "StandbyTasks": request.standby_tasks,

@@ -1,0 +1,9 @@
+"""ApiVersions names the APIs, versions and features that a stock Apache Kafka 4.3 does."""
+
+from harness.advertised import RECORDING, advertised_by_new_node
+from harness.broker import Software
+
+
+def test_a_new_node_advertises_what_was_recorded_of_kafka(tmp_path):
+    ours = advertised_by_new_node(Software.MINIKAFKA, tmp_path)
+    assert ours == RECORDING.read_text().splitlines()
