@@ -142,16 +142,16 @@ async def test_a_partition_that_is_added_begins_with_its_first_record(stage):
     assert await operator.offsets([2, 3]) == {2: (-1, -1), 3: (0, 1)}
 
 
-@simulated("3", SETTINGS)
+@simulated("3", SETTINGS | {"share.coordinator.state.topic.min.isr": "3"})
 async def test_the_next_coordinator_makes_what_the_last_could_not(stage):
     operator = await with_topic(stage)
     coordinator = await operator.coordinator()
     bystander = next(name for name in stage.nodes if name != coordinator)
-    stage.nodes[bystander].machine.kill()  # The topic of the states wants three replicas.
+    stage.nodes[bystander].crash(power=False)  # No state can be written without it.
     await asyncio.sleep(15)
     await operator.work()
     assert operator.partitions == []
-    stage.nodes[coordinator].machine.kill()
+    stage.nodes[coordinator].crash(power=False)
     await stage.start(bystander, coordinator)
     await asyncio.sleep(15)
     await operator.work()
