@@ -171,7 +171,7 @@ def _says_nothing(
         and request.rack_id in (None, known.rack_id)
         and request.instance_id in (None, known.instance_id)
         and (client.client_id, client.host) == (known.client_id, known.client_host)
-        and not before.is_classic
+        and known.classic_member_metadata is None
     )
 
 

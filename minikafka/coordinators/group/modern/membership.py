@@ -72,8 +72,11 @@ def next_assignment_of_subscriber(
 ) -> CurrentAssignment:
     """The same where members choose their topics: an outdated target may have some that this one
     does not read any more."""
-    if not resubscribes and group.epoch <= group.assignment_epoch:
-        return next_assignment(group, member, owned)
+    if not resubscribes:
+        if member.has_reached(group.assignment_epoch):
+            return member.assignment  # the usual heartbeat
+        if group.epoch <= group.assignment_epoch:
+            return next_assignment(group, member, owned)
     subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
     outdated = group.targets.get(member.member_id, {})
     target = {topic_id: each for topic_id, each in outdated.items() if topic_id in subscribed}

@@ -47,6 +47,10 @@ class PartitionStates(NamedTuple):
         """The topics of which the share coordinator may have a state."""
         return list(dict.fromkeys((*self.initialized, *self.initializing, *self.deleting)))
 
+    def has_deleted_topic(self, topics: TopicsView) -> bool:
+        """Whether one of those is gone."""
+        return any(topics.name(topic_id) is None for topic_id in self.topic_ids)
+
     def record(self, group_id: str, topics: TopicsView) -> CoordinatorRecord:
         """Without topics that are gone: the share coordinator forgets those by itself."""
 
@@ -117,7 +121,7 @@ class ShareGroup(ModernGroup[ModernMember]):
 
     def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
         """The record of its partitions anew, if it names such a topic."""
-        if any(topics.name(topic_id) is None for topic_id in self.partitions.topic_ids):
+        if self.partitions.has_deleted_topic(topics):
             yield self.partitions.record(self.group_id, topics)
 
     def _keys(self) -> Iterable[Message]:

@@ -35,22 +35,18 @@ def want(state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[st
     """All partitions of those topics that exist shall have a state."""
     group = draft.group
     initializing, initialized, deleting = group.partitions
-    ids = state.topics.ids(sorted(names))
-    missing = {
-        topic_id: indexes
-        for name, topic_id in ids.items()
-        if (
-            indexes := frozenset(range(state.topics.partition_count(name))).difference(
-                initialized.get(topic_id, ())
-            )
-        )
-    }
+    missing = {}
+    for name, topic_id in state.topics.ids(sorted(names)).items():
+        indexes = frozenset(range(state.topics.partition_count(name)))
+        if without_state := indexes.difference(initialized.get(topic_id, ())):
+            missing[topic_id] = without_state
     wanted = PartitionStates(
         {**initializing, **missing},
         initialized,
         tuple(topic_id for topic_id in deleting if topic_id not in missing),
     )
-    if wanted != group.partitions:
+    # A topic may have been deleted while the group had no coordinator.
+    if wanted != group.partitions or wanted.has_deleted_topic(state.topics):
         draft.write(wanted.record(group.group_id, state.topics))
 
 
@@ -131,7 +127,7 @@ def confirm_deletion(
 
 
 def _require_empty(state: GroupsState, group_id: str) -> ShareGroup:
-    group = state.require(ShareGroup, group_id)
+    group = state.require(ShareGroup, group_id, missing="Group")
     if group.members:
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
     return group

@@ -1,4 +1,4 @@
-"""The members of share groups (KIP-932); `simulation/test_share_group_states.py` has their states."""
+"""The members of share groups (KIP-932). Their states: `simulation/test_share_group_states.py`."""
 
 from __future__ import annotations
 
@@ -124,6 +124,17 @@ def test_a_topic_that_is_made_anew_is_another_one(bench: Bench) -> None:
     bench.add_topic("t", 1)
     a.beat()
     assert (a.partitions, initialize(bench)) == ([], [{0: -1}])
+
+
+def test_no_state_is_awaited_for_a_topic_that_went_while_nobody_coordinated(bench: Bench) -> None:
+    a = Worker(bench, "a")
+    a.beat()
+    bench.refuses = True
+    bench.remove_topic("t")
+    bench.refuses = False
+    bench.restart()
+    a.beat()
+    assert initialize(bench) == []
 
 
 def test_refusals(bench: Bench) -> None:
