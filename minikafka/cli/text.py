@@ -4,12 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-
-def printable(text: str) -> str:
-    r"""With `\n`, `\x1b` or `\u202e` for line ends, escapes and whatever else is not shown."""
-    if text.isprintable():
-        return text
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+from minikafka.runtime.printable import printable as printable
 
 
 def some_of(names: Sequence[str], at_most: int = 50) -> str:
