@@ -135,6 +135,8 @@ class Groups:
             own = {g: offsets[g] for g in offsets if runtime.partition_for(g) == shard.index}
             shard.restore(own, keep)
             await shard.commit()
+            for group in shard.empty_share_groups():
+                await self._services.share_group_states.delete_group(group)
         self._logged.clear()
 
     def _log(self, group: str) -> None:

@@ -121,17 +121,28 @@ class GroupShard(ShardWriter):
         return True
 
     def restore(self, offsets: Mapping[str, SavedOffsets], keep: Collection[str]) -> None:
-        """Delete the groups without a member of a client in `keep`, and set all offsets."""
+        """Delete the groups without a member of a client in `keep`, and set all offsets.
+
+        Share groups are only emptied: their states must go first.
+        """
         for group in self.groups():
             gone = [each.member_id for each in self.members(group) if each.client_id not in keep]
             if group in self._state.groups:
                 gone += self._state.groups[group].pending_join_members
             for member_id in gone:
                 self.remove_member(group, member_id)
-            if not self.members(group):
+            if not self.members(group) and not self._is_share_group(group):
                 self.write(partial(self._delete, group))
         for group in {**self._state.offsets, **offsets}:
             self.write(partial(self._set_offsets, group, offsets.get(group, {})))
+
+    def empty_share_groups(self) -> list[str]:
+        """Those that `restore` has left."""
+        return [g for g in self.groups() if self._is_share_group(g) and not self.members(g)]
+
+    def _is_share_group(self, group: str) -> bool:
+        modern = self._state.modern_groups.get(group)
+        return modern is not None and not modern.kind.commits_offsets
 
     def _delete(self, group: str, decision: Decision, now: CurrentTime) -> None:
         expiry.delete_group(self._state, group, decision)

@@ -111,8 +111,4 @@ def node_config(
     }
     if taken := sorted(given.keys() & {*fixed, "log.dir", "broker.id"}):
         raise ValueError(f"a test cluster sets {', '.join(taken)} itself")
-    # Those of share groups have no effect, and looking them up is a tenth of a node's start.
-    presets = {
-        k: v for k, v in (DEV | replicated(len(ports))).items() if not k.startswith("share.")
-    }
-    return {**presets, **_DEFAULTS, **given, **fixed}
+    return {**DEV, **replicated(len(ports)), **_DEFAULTS, **given, **fixed}
