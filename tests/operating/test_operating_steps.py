@@ -9,7 +9,7 @@ from harness import apache
 from harness.broker import PROJECT
 from harness.machines import Machine, assert_orders, block, machines, write_orders
 
-from minikafka_client import Admin, NewTopic
+from minikafka_client import Admin, NewTopic, TopicPartition
 
 EARLIER_RELEASE = "be63304"
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
@@ -108,7 +108,8 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
         machine.run(block("Install", 0) + block("Install", 1))
         machine.run(block("Install", 2).replace("Type=notify", "Type=exec"))
         machine.run("seq 2 | minikafka produce orders")
-        machine.run("minikafka groups reset-offsets billing --topic orders --to-offset 1 --execute")
+        async with Admin(machine.bootstrap) as admin:
+            await admin.alter_group_offsets("billing", {TopicPartition("orders", 0): 1})
         check_out("HEAD")
         machine.run(block("Upgrade"))
         machine.run(block("Install", 2).replace("enable --now", "restart"))

@@ -140,10 +140,13 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
         is_missed = topic != _SHARE_STATE or key in state.explicit or "share" in state.group_types
         min_isr = key.replace("replication.factor", "min.isr")
         also = "" if topic == "__consumer_offsets" else f" and {min_isr}={max(count - 1, 1)}"
+        remedy = f"Set {key}={count}{also} in server.properties and restart, or add brokers."
+        if factor <= len(state.health.overview.brokers):
+            remedy = "Start the brokers that are down."
         yield Finding(
             "internal-topic-replicas",
             f"{key} is {factor} and {there}, so {topic} cannot be created: {users} wait for ever.",
-            f"Set {key}={count}{also} in server.properties and restart, or start more brokers.",
+            remedy,
             (key,),
             is_note=not is_missed,
         )
@@ -230,8 +233,7 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
             f"The replicas on {named('broker', missing)} are out of sync in "
             f"{named('partition', partition_names(short))}.",
             "A broker that has just started catches up by itself. If it stays so, check that the "
-            f"brokers reach each other at their advertised.listeners, and that {MIN_ISR} leaves "
-            "room for it.",
+            "brokers reach each other at their advertised.listeners.",
             partition_names(short),
         )
 

@@ -183,7 +183,7 @@ def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Findin
         if alive_at or len(way.advertised) == 1:
             remedy += f" It answers at {(alive_at or [entered[0].address])[0]}."
         else:
-            remedy = f"If that broker has just stopped or hangs, start it again. If not: {remedy}"
+            remedy = f"{remedy} Or that broker has just stopped or hangs: then start it again."
         effect = "topics can be listed, but producing and consuming hang"
         problem = f"{told}, where {obstacle_text(visit)}: {effect}."
         yield Finding("advertised-unreachable", problem, remedy, at)
