@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, TextIO
 from minikafka import __version__
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, IncompleteError, ToolError
 from minikafka.cli.habits import connection_last, in_our_words
-from minikafka.cli.text import printable
+from minikafka.runtime.printable import printable
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser

@@ -1,10 +1,8 @@
-"""Names that others have chosen, as text that a terminal shows and does not obey."""
+"""Lists and counts, as they stand in a sentence."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-
-from minikafka.runtime.printable import printable as printable
 
 
 def some_of(names: Sequence[str], at_most: int = 50) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from minikafka.operations.errors import OperationError
+from minikafka.operations.errors import NoOffsetsError, OperationError
 from minikafka.operations.group_kinds import SHARE, find_group, stored_offsets
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import (
@@ -90,7 +90,7 @@ async def plan_reset(
     else:
         wanted = await _still_there(survey, sorted(stored)) if places is None else list(places)
         if not wanted:
-            raise OperationError(f"{group_id} has no offsets: name the topics")
+            raise NoOffsetsError(f"{group_id} has no offsets: name topics")
     if isinstance(target, ToTime):
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:

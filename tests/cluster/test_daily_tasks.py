@@ -227,6 +227,20 @@ def move_replicas_and_change_their_number(me: Operator) -> None:
     moving = me.json("partitions", "moves")["partitions"]
     assert [each["copiedBytes"] < each["totalBytes"] for each in moving] == [True, True]
     assert me.configs("broker", 2)["follower.replication.throttled.rate"] == "1024"
+    turned = plan | {
+        "partitions": [e | {"replicas": [5 - e["replicas"][0]]} for e in plan["partitions"]]
+    }
+    me.run(
+        *from_file[:-1],
+        "-",
+        "--execute",
+        "--throttle",
+        "1K",
+        "--no-wait",
+        stdin=json.dumps(turned).encode(),
+    )
+    sources = me.configs("topic", "bulk")["leader.replication.throttled.replicas"].split(",")
+    assert [pair[-2:] for pair in sources] == [":1", ":1"], "half a copy is no source (KAFKA-10779)"
     assert len(me.json("partitions", "cancel")["partitions"]) == 2
     assert me.replicas("bulk") == [[1], [1], [1]]
     assert not [key for key in me.configs("topic", "bulk") if "throttled" in key]

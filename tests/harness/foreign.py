@@ -18,6 +18,8 @@ _PACKAGES = {
     "node": "nodejs",
     "npm": "npm",
     "mvn": "maven",
+    "zsh": "zsh",
+    "fish": "fish",
 }
 
 

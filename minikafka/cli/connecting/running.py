@@ -10,10 +10,10 @@ from contextlib import asynccontextmanager
 from typing import Any, Protocol, TypeVar
 
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.cli.text import printable
 from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.late_imports import pin_modules
+from minikafka.runtime.printable import printable
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _SOON_OVER_S = 1.0

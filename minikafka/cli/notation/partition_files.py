@@ -88,11 +88,14 @@ def _json_entries(text: str, name: str) -> Iterator[_Entry]:
         raise ValueError(f'is not {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}')
     if str(document.get("version", 1)) != "1":
         raise ValueError(f"has version {document['version']}, not 1")
+    if any(path != "any" for each in listed for path in _listed(each.get("log_dirs"))):
+        sys.stderr.write("minikafka: log_dirs are ignored: each broker chooses its directory\n")
     for number, each in enumerate(listed, 1):
-        directories = each.get("log_dirs") or []
-        if not isinstance(directories, list) or any(path != "any" for path in directories):
-            raise ValueError(f'entry {number}: log_dirs must be "any": only brokers are chosen')
         yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
+
+
+def _listed(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else []
 
 
 def _line_entries(text: str, group: str | None) -> list[_Entry]:

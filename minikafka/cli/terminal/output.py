@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from minikafka.cli.text import printable
+from minikafka.runtime.printable import printable
 
 Rows = Iterable[Sequence[object]]
 

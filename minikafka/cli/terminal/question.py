@@ -7,7 +7,7 @@ import sys
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import tell
 from minikafka.cli.terminal.standard_input import split_input
-from minikafka.cli.text import printable
+from minikafka.runtime.printable import printable
 
 
 def is_somebody_there() -> bool:

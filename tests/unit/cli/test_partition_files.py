@@ -52,9 +52,11 @@ def test_what_could_be_misread_is_refused(tmp_path: Path, content: str, complain
         read_offsets(saved(tmp_path, content), "billing")
 
 
-def test_a_plan_of_kafkas_tool(tmp_path: Path) -> None:
+def test_a_plan_of_kafkas_tool(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     entry = '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s,"log_dirs":%s}]}'
-    assert read_replicas(saved(tmp_path, entry % ("[2,1]", '["any","any"]'))) == {("t", 0): [2, 1]}
-    for replicas, directories in (("[1,1]", "[]"), ("[]", "[]"), ("[1]", '["/disk2"]')):
+    for directories, is_told in (('["any","any"]', False), ('["/disk1","/disk2"]', True)):
+        assert read_replicas(saved(tmp_path, entry % ("[2,1]", directories))) == {("t", 0): [2, 1]}
+        assert ("log_dirs are ignored" in capsys.readouterr().err) == is_told
+    for replicas in ("[1,1]", "[]", '"1,2"'):
         with pytest.raises(ToolError, match="entry 1"):
-            read_replicas(saved(tmp_path, entry % (replicas, directories)))
+            read_replicas(saved(tmp_path, entry % (replicas, "[]")))

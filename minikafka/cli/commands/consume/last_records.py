@@ -70,9 +70,9 @@ async def _read(
 
 
 def is_given_up(survey: Survey, consumer: Consumer, place: TopicPartition) -> bool:
-    """Whether the partition has brought nothing for the survey's timeout; then it is a gap."""
+    """Whether fetches of the partition have failed for the survey's timeout; then it is a gap."""
     stall = consumer.stalls().get(place)
-    if stall is None or stall.duration_ms < survey.timeout_ms:
+    if stall is None or not stall.is_failure or stall.duration_ms < survey.timeout_ms:
         return False
     survey.miss(partition_name(place), stall.reason)
     return True

@@ -16,10 +16,10 @@ from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import FAILED, OK, UsageError
 from minikafka.cli.terminal.output import print_json
-from minikafka.cli.text import printable
 from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.node_examination import NodeStart, examine_node
 from minikafka.doctor.observing.host import User
+from minikafka.runtime.printable import printable
 
 
 def run(options: Namespace) -> int:

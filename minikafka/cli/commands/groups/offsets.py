@@ -20,6 +20,7 @@ from minikafka.operations import (
     apply_reset,
     plan_reset,
 )
+from minikafka.operations.errors import NoOffsetsError
 from minikafka.operations.group_kinds import SHARE, describe_any_group, stored_offsets
 from minikafka.operations.topics import partition_name
 from minikafka_client import EARLIEST, LATEST, TopicPartition
@@ -29,8 +30,11 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
     """Show the new offsets, and store them with `--execute`."""
     target = await _target(survey, options)
     places = await places_named(survey, options.topics) if options.topics else None
-    is_share_group = options.type == SHARE
-    plan = await plan_reset(survey, options.group, target, places, is_share_group=is_share_group)
+    is_share = options.type == SHARE
+    try:
+        plan = await plan_reset(survey, options.group, target, places, is_share_group=is_share)
+    except NoOffsetsError as error:
+        raise ToolError(f"{error} with --topic") from error
     is_executed = options.execute and not survey.gaps
     if is_executed:
         await apply_reset(survey.admin, plan)
