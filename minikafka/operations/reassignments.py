@@ -156,8 +156,14 @@ def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str 
 
 
 async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
-    """Hand the moves to the controller. Raises ClientError."""
+    """Hand the moves to the controller. Raises ClientError.
+
+    A move to other brokers that is under way is cancelled first. The controller would count its
+    half-filled replicas among the former ones, and a later cancellation would keep them.
+    """
     if targets := {move.place: move.after for move in moves}:
+        under_way = [move for place, move in (await list_moves(survey)).items() if place in targets]
+        await cancel_moves(survey, [m for m in under_way if m.after != targets[m.place]])
         await survey.admin.alter_partition_reassignments(targets)
 
 

@@ -38,10 +38,10 @@ def work_on_a_queue(me: Commands, cluster: RunningCluster) -> None:
     assert me.run(*work, "-o", "beginning", "-c", 2).out == "0\n1\n"
     cluster.until("the backlog", lambda: me.json("groups", "lag")["totalLag"] == 3)
     (queue,) = me.json("groups", "describe", "workers")
-    assert (queue["protocolType"], queue["offsets"][0]["offset"]) == ("share", 2)
-    assert me.run("groups", "export-offsets", "workers").out == "jobs,0,2\n"
+    assert (queue["protocolType"], queue["offsets"][0]["lag"]) == ("share", 3)
     assert me.run(*work, "-e").out == "2\n3\n4\n"
-    me.run("groups", "reset-offsets", "workers", "--shift-by", -1, "--execute")
+    me.run("groups", "reset-offsets", "workers", "--topic", "jobs", "--to-offset", 4, "--execute")
+    assert me.run("groups", "export-offsets", "workers").out == "jobs,0,4\n"
     me.run(
         "groups",
         "reset-offsets",

@@ -99,15 +99,20 @@ def _listed(value: Any) -> list[Any]:
 
 
 def _line_entries(text: str, group: str | None) -> list[_Entry]:
-    rows = _rows(text)
-    titles = _COLUMNS[-4 if rows and len(rows[0][1]) == 4 else -3 :]
-    if rows and set(_COLUMNS[1:]) <= set(header := [cell.lower() for cell in rows[0][1]]):
+    for delimiter in ",;\t ":
+        rows = _rows(text, delimiter)
+        if not rows:
+            raise ValueError("is empty")
+        if len(rows[0][1]) >= 3:
+            break
+    titles = _COLUMNS[-4 if len(rows[0][1]) == 4 else -3 :]
+    if set(_COLUMNS[1:]) <= set(header := [cell.lower() for cell in rows[0][1]]):
         titles, rows = header, rows[1:]
     entries, groups = [], set()
     for number, cells in rows:
-        if len(cells) != len(titles):
+        if not len(titles) >= len(cells) > max(map(titles.index, _COLUMNS[1:])):
             raise ValueError(f"line {number} is not {','.join(titles)}")
-        row = dict(zip(titles, cells, strict=True))
+        row = dict(zip(titles, cells, strict=False))
         groups.add(owner := row.get("group", group))
         if owner == group:
             entries.append((f"line {number}", row["topic"], row["partition"], row["offset"]))
@@ -117,11 +122,8 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     return entries
 
 
-def _rows(text: str) -> list[tuple[int, list[str]]]:
+def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
     """The lines that say something, with their numbers."""
-    # What stands before an offset parts the cells; a group's name may hold any of them.
-    before_offset = re.search(r'([,;\t])[ "]*-?[0-9][^,;\t]*?[,;\t ]*([\r\n]|$)', text)
-    delimiter = " " if before_offset is None else before_offset[1]
     reader = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
     rows = []
     for cells in reader:

@@ -20,6 +20,7 @@ def saved(folder: Path, content: str | bytes) -> str:
     "content",
     [
         "orders,0,7\norders,1,12345678901\n\n",
+        "offset,partition,topic,note\n7,0,orders,a b\n12345678901,1,orders,c\n",
         "orders 0 7\norders   1 12345678901",
         "\ufeffTopic;Partition;Offset\r\norders;0;7\r\n;;\r\norders;1;12345678901\r\n",
         "orders\t0\t7\rorders\t1\t12345678901\r",
@@ -45,6 +46,7 @@ def test_offsets(tmp_path: Path, content: str | bytes) -> None:
         ('{"partitions": [{"topic": "orders", "partition": true, "offset": 1}]}', "entry 1"),
         ('{"partitions": ', "line 1 column"),
         ("[]", "is not"),
+        ("\n", "is empty"),
     ],
 )
 def test_what_could_be_misread_is_refused(tmp_path: Path, content: str, complaint: str) -> None:
