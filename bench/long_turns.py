@@ -59,7 +59,9 @@ def serve(directory: str) -> int:
 
     def tell() -> None:
         nonlocal longest_s
-        os.read(0, 1)
+        if not os.read(0, 1):  # the benchmark has been killed
+            asyncio.get_running_loop().remove_reader(0)
+            return
         print(longest_s * 1000, flush=True)
         longest_s = 0.0
 
