@@ -406,6 +406,15 @@ def an_unclean_election(me: Operator) -> None:
     assert elected == [{"topic": "risky", "partition": 0, "before": None, "after": 1}]
 
 
+def without_a_majority(me: Operator) -> None:
+    """Not one of the twenty either. Of the two voters, one is left."""
+    me.cluster[2].kill()
+    hasty = Commands(me.cluster[1].bootstrap, ("-X", "default.api.timeout.ms=500"))
+    me.cluster.until(
+        "the leader to resign", lambda: "majority" in hasty.run("cluster", "quorum", code=None).err
+    )
+
+
 TASKS = (
     is_all_well,
     brokers_controller_quorum,
@@ -429,6 +438,7 @@ TASKS = (
     with_a_broker_down,
     retire_a_broker,
     an_unclean_election,
+    without_a_majority,
 )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from argparse import Namespace
 from typing import Any, Final
 
@@ -15,15 +16,17 @@ from minikafka.cli.connecting.administration import (
     run_survey,
 )
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
-from minikafka.cli.exits import UsageError
+from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_table, tell
 from minikafka.operations import Broker, Survey, cluster_overview, list_brokers, log_dirs
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from minikafka_client import AuthorizationError, QuorumReplica
+from minikafka_client import AuthorizationError, QuorumDescription, QuorumReplica, Timeout
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import ClientConfig
+
+_TOLD_AFTER_S: Final = 1.0
 
 
 def run(options: Namespace) -> int:
@@ -76,8 +79,22 @@ def _levels(words: list[str], option: str) -> dict[str, int]:
     return {name: int(level) for name, level in levels.items()}
 
 
+async def _ask_quorum(survey: Survey) -> QuorumDescription:
+    """Only its leader answers, so silence is what a quorum without a majority says."""
+    waiting = "minikafka cluster: waiting for the leader of the quorum"
+    timer = asyncio.get_running_loop().call_later(_TOLD_AFTER_S, tell, waiting)
+    try:
+        return await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+    except Timeout as error:
+        raise ToolError(
+            f"no leader of the quorum answers; is a majority of the voters up? ({error})"
+        ) from error
+    finally:
+        timer.cancel()
+
+
 async def _quorum(survey: Survey, options: Namespace) -> None:
-    found = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+    found = await _ask_quorum(survey)
     if options.json:
         print_json(
             {
