@@ -145,7 +145,8 @@ class Queue:
 
     async def store(self, start_offset: int, *batches: tuple[int, ...], **fields: Any) -> int:
         """Write as a former leader of the first partition; the error code."""
-        data = write.PartitionData(start_offset=start_offset, **{"state_epoch": 1} | fields)
+        fields.setdefault("state_epoch", 1)
+        data = write.PartitionData(start_offset=start_offset, **fields)
         data.state_batches = [write.StateBatch(**StateBatch(*each)._asdict()) for each in batches]
         return int((await self.ask_coordinator(ApiKey.WRITE_SHARE_GROUP_STATE, data)).error_code)
 
