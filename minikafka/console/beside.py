@@ -11,7 +11,7 @@ from minikafka.testing.cluster import Cluster
 
 
 class ConsoleThread:
-    """A console that serves from its own thread, within `with`. Raises OSError, OverflowError."""
+    """A console that serves from its own thread, within `with`. Raises as `Console.start`."""
 
     url: str
 

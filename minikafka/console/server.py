@@ -25,7 +25,8 @@ from minikafka.console.what_if.director import Director
 from minikafka.operations import OperationError
 from minikafka.runtime.entropy import new_nonce
 from minikafka.testing.cluster import Cluster
-from minikafka_client import ClientError
+from minikafka_client import Admin, ClientError
+from minikafka_client.schema_registry import SchemaRegistry
 
 _PAGE: Final = Path(__file__).with_name("page")
 _CONTENT_TYPES: Final = {
@@ -70,7 +71,13 @@ class Console:
         )
 
     async def start(self) -> None:
-        """Listen; the cluster is not asked before a page does. Raises OSError, OverflowError."""
+        """Listen; the cluster is not asked before a page does.
+
+        Raises OSError, OverflowError, and ConfigError for options that no client takes.
+        """
+        Admin(self._options.bootstrap, **self._options.client)
+        if self._options.schema_registry is not None:
+            await SchemaRegistry(self._options.schema_registry).close()
         host = self._options.host
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, self._options.port), family=family)

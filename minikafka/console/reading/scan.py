@@ -21,7 +21,7 @@ PAGE_RECORDS: Final = 50
 _KEPT_RECORDS: Final = 400
 """Of all partitions together, while they wait for their turn."""
 _FETCH_BYTES: Final = 256 << 10
-_SEARCH_BYTES: Final = 32 << 20
+_PAGE_BYTES: Final = 32 << 20
 _LONGEST_S: Final = 3.0
 
 
@@ -74,12 +74,14 @@ class Scan:
         self._now_s = asyncio.get_running_loop().time
 
     async def run(self) -> list[Entry]:
-        """The records, shortened; fewer than a page if a search has used up its bytes or time."""
+        """The records, shortened; fewer than a page if its bytes or its time are used up."""
         page: list[Entry] = []
         until_s = self._now_s() + _LONGEST_S
         while len(page) < PAGE_RECORDS:
             due = [each for each in self._readers if not each.found and each.unread.length]
-            is_spent = self._read_bytes > _SEARCH_BYTES or self._now_s() > until_s
+            is_spent = self._read_bytes > _PAGE_BYTES or self._now_s() > until_s
+            if due and is_spent and page and not self._search:
+                break  # what is still to be read may be the next in time
             if due and not (self._search and is_spent):
                 for reader in due:
                     await self._fill(reader)

@@ -12,6 +12,7 @@ from minikafka.console.watching.visit import Visit
 from minikafka.doctor import Report, examine_cluster
 from minikafka_client import QuorumDescription
 
+_EXAMINED_A_SECOND: Final = 25
 _DOCTOR_TIMEOUT_S: Final = 2.5
 
 
@@ -88,7 +89,7 @@ async def health(visit: Visit, _: Arguments) -> Json:
     That one watches groups for some seconds, to see whether they stand still.
     """
     topology = await visit.topology()
-    every_s = max(10, len(topology.partitions) / 50)
+    every_s = max(10, len(topology.partitions) / _EXAMINED_A_SECOND)
 
     def question(name: str, good_for_s: float, **options: float) -> Question[Report]:
         async def ask() -> Report:

@@ -14,7 +14,7 @@ from minikafka.operations import GroupLag, group_lags, list_groups
 from minikafka.operations.topics import partition_name
 from minikafka_client import GroupListing, MemberDescription, TopicPartition
 
-_LISTED_A_SECOND: Final = 1000
+_LISTED_A_SECOND: Final = 500
 _DESCRIBED_A_SECOND: Final = 5
 _PARTITIONS_A_SECOND: Final = 300
 _MEMBERS_SHOWN: Final = 100

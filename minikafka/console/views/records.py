@@ -70,6 +70,8 @@ async def _origins(
 ) -> dict[TopicPartition, int]:
     """Where to begin for `time` or `offset`; the record there is included in either direction."""
     beyond = 0 if is_forward else 1
+    if arguments.text("order", "") == "follow":
+        return {}
     if arguments.has("time"):
         return await first_offsets_from(survey, places, arguments.number("time", 0, 2**62) + beyond)
     if arguments.has("offset"):

@@ -27,7 +27,7 @@ from minikafka_client import (
 _PARTITIONS_PER_PAGE: Final = 12
 _READERS_SHOWN: Final = 12
 _GROUPS_A_REQUEST: Final = 200
-_GROUPS_A_SECOND: Final = 50
+_GROUPS_A_SECOND: Final = 25
 _SOURCES: Final = {
     ConfigSource.DYNAMIC_TOPIC_CONFIG: "this topic",
     ConfigSource.DYNAMIC_BROKER_CONFIG: "set for the broker",

@@ -17,7 +17,7 @@ from minikafka_client import LogMark, TransactionDescription
 
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 _SHOWN: Final = 50
-_PARTITIONS_A_SECOND: Final = 200
+_PARTITIONS_A_SECOND: Final = 150
 
 
 async def overview(visit: Visit, _: Arguments) -> Json:

@@ -14,7 +14,7 @@ from minikafka.operations import log_dirs, topic_sizes
 from minikafka_client import LogMark, PartitionInfo, TopicPartition
 
 _TIMEOUT_MS: Final = 3000
-_REPLICAS_A_SECOND: Final = 400
+_REPLICAS_A_SECOND: Final = 150
 """Of which brokers are asked the size, and as many for their end. See ADR 46."""
 
 
@@ -107,4 +107,7 @@ def sizes_question(visit: Visit) -> Question[Sizes]:
         topics = {each.topic: each.size_bytes for each in topic_sizes(directories)}
         return Sizes(replicas, topics, brokers, every_s)
 
-    return Question("sizes", ask, lambda sizes: sizes.every_s, outlives_changes=True)
+    def good_for_s(sizes: Sizes) -> float:
+        return sizes.every_s if visit.history.records.series.points else 2  # a rate takes two
+
+    return Question("sizes", ask, good_for_s, outlives_changes=True)

@@ -28,6 +28,7 @@ Purpose = Literal["topology", "offsets", "doctor", "records", "other"]
 
 _SURVEY_TIMEOUT_S: Final = 2.5
 _CALL_TIMEOUT_MS: Final = 15_000
+_PARTITIONS_A_SECOND: Final = 2000
 _GAPS_TOLD: Final = 3
 _SUBJECTS_KEPT: Final = 32
 _READS_AT_ONCE: Final = 2
@@ -166,7 +167,7 @@ def sentences(gaps: Iterable[Gap]) -> list[str]:
 
 
 def _topology_good_for_s(topology: Topology) -> float:
-    return max(0.3, len(topology.partitions) / 4000)
+    return max(0.3, len(topology.partitions) / _PARTITIONS_A_SECOND)
 
 
 def _report(name: str, error: BaseException) -> None:

@@ -97,6 +97,7 @@ class Stage:
         place = TopicPartition(self.topic, 0)
 
         async def check() -> bool:
+            self.seen = await self._visit.look()
             ends = await marks_of(self._visit, self.seen, [place], LogMark.LOG_END)
             return all(ends.get((node, place)) == offset for node in nodes)
 

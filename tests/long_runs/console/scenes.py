@@ -112,10 +112,10 @@ def test_broker_dies(stage, cluster):
 
 def test_acks(stage):
     _, before, after, last = play(*stage, "acks")
-    assert "".join(state[0] for state in fates(before).values()) == "aaaaww"
+    assert "".join(state[0] for state in fates(before).values()) == "aaaaw"
     assert [name for name, state in fates(after).items() if state != "acknowledged"] == ["C", "D"]
     assert fates(after)["C"] == "lost"
-    assert (marks(before)[1][0], set(marks(last)[1])) == ("6", {"4"})
+    assert (marks(before)[1][0], set(marks(last)[1])) == ("5", {"3"})
 
 
 def test_min_isr(stage):

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from argparse import Namespace
 
-from minikafka.cli.commands.console.arguments import TOKEN_VARIABLE
 from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.connecting.running import run_async
 from minikafka.cli.exits import OK
-from minikafka_client import Admin
 
 
 def run(options: Namespace) -> int:
@@ -20,13 +17,11 @@ def run(options: Namespace) -> int:
     bootstrap = client.pop("bootstrap", options.bootstrap_server)
 
     async def serve() -> int:
-        Admin(bootstrap, **client)  # wrong options are told now, not on a page
         with running_console(
             bootstrap,
             options.port,
             client=client,
             host=options.host,
-            token=os.environ.get(TOKEN_VARIABLE) or None,
             read_only=options.read_only,
             schema_registry=options.schema_registry,
         ) as url:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
-from minikafka.cli.commands.console.arguments import DEFAULT_PORT
+from minikafka.cli.commands.console.arguments import DEFAULT_PORT, TOKEN_VARIABLE
 from minikafka.cli.exits import ToolError
 
 if TYPE_CHECKING:
@@ -24,9 +25,10 @@ def running_console(
     except ModuleNotFoundError as error:
         raise ToolError(str(error)) from error
 
+    token = os.environ.get(TOKEN_VARIABLE) or None
     with ExitStack() as running:
         for tried in (DEFAULT_PORT, 0) if port is None else (port,):
-            options = ConsoleOptions(bootstrap, port=tried, **more)
+            options = ConsoleOptions(bootstrap, port=tried, token=token, **more)
             try:
                 url = running.enter_context(ConsoleThread(options, breakable)).url
                 break

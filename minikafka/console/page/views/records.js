@@ -59,8 +59,7 @@ function toolbar(query) {
   const bound = (name, convert = (value) => value || null) => ({
     value: query[name] ?? "",
     onchange: (/** @type {Event} */ event) => {
-      const others = query.order === "follow" ? { offset: null, time: null } : {};
-      location.hash = changed({ ...others, [name]: convert(entered(event)), cursor: null });
+      location.hash = changed({ [name]: convert(entered(event)), cursor: null });
     },
   });
   const search = { type: "search", placeholder: "in keys, values and headers", ...bound("search") };

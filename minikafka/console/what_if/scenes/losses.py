@@ -28,16 +28,16 @@ async def _acks(stage: Stage) -> Steps:
     yield Step(
         "Two producers",
         f"""One producer sends with acks=1, the other with acks=all. Each has written a record to
-        the leader, broker {leader}, and while all is well they fare alike. Next each sends two
-        more, and the leader dies before its followers have fetched them.""",
+        the leader, broker {leader}, and while all is well they fare alike. Next they send more,
+        and the leader dies before its followers have fetched it.""",
         "Send, then kill the leader",
     )
 
     for link in links:
         await stage.damage.hold(*link)
     await _until_answered(stage, clients.send(hasty, 1, "C", "D"))
-    waiting = clients.send(careful, "all", "E", "F")
-    await stage.until_log_end(6, leader)
+    waiting = clients.send(careful, "all", "E")
+    await stage.until_log_end(5, leader)
     before = await stage.picture()
     await stage.harm(leader, "kill")
     await stage.until("another leads", lambda: stage.partition().leader in followers)
@@ -45,26 +45,26 @@ async def _acks(stage: Stage) -> Steps:
     await _until_answered(stage, waiting)
     yield Step(
         "The moment before",
-        """The leader alone has C, D, E and F; none of them is committed. With acks=1, C and D are
+        """The leader alone has C, D and E; none of them is committed. With acks=1, C and D are
         acknowledged all the same, and their producer has forgotten them. The other producer still
-        waits for E and F, and keeps them.""",
+        waits for E, and keeps it.""",
         "See what is left",
         before,
     )
     lost = await stage.mark_lost()
     yield Step(
         f"Lost: {listed(lost)}",
-        f"""Broker {stage.partition().leader} leads now, and never got those four. The producer with
-        acks=all sent E and F again, and they took the offsets 2 and 3. Nobody sends {listed(lost)}
+        f"""Broker {stage.partition().leader} leads now, and never got those three. The producer with
+        acks=all sent E again, and it took offset 2, which was C's. Nobody sends {listed(lost)}
         again, and nobody was told: we only know because we have read the log.""",
         f"Start broker {leader} again",
     )
     await stage.bring_back(leader)
-    await stage.until_log_end(4, leader)
+    await stage.until_log_end(3, leader)
     yield Step(
         "The last copy goes",
         f"""Broker {leader} still had {listed(lost)} on its disk. But a follower must be like its
-        leader, so it has truncated its log to where the two agree, and fetched E and F. Use
+        leader, so it has truncated its log to where the two agree, and fetched E. Use
         acks=all for whatever you cannot send again.""",
     )
 
@@ -147,8 +147,8 @@ async def _unclean(stage: Stage) -> Steps:
     yield Step(
         f"Available again, without {listed(lost)}",
         f"""Broker {follower} leads, and its log is the truth now. The high watermark has gone back,
-        and the new record F has offset {clients.letters["F"].offset}, which was C's. {listed(lost)}
-        were committed, and are lost.""",
+        and the new record F has offset {clients.letters["F"].offset}, as C had. Although they
+        were committed, {listed(lost)} are lost.""",
         f"Start broker {leader} again",
     )
     await stage.bring_back(leader)
