@@ -9,11 +9,14 @@ from minikafka.console.watching.readings import Question
 from minikafka.console.watching.visit import Visit
 from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
 
+_USERS_TIMEOUT_MS: Final = 5000
+
 _Rows = list[list[str]]
 
 
 async def _users(admin: Admin) -> _Rows:
-    users = await admin.describe_scram_credentials()
+    # Apache Kafka 4.3 never answers a client that lacks the right.
+    users = await admin.describe_scram_credentials(timeout_ms=_USERS_TIMEOUT_MS)
     return [[user, name, str(count)] for user, own in users.items() for name, count in own.items()]
 
 
@@ -52,7 +55,7 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
     kind = arguments.choice("kind", _KINDS)
 
     async def ask() -> _Rows:
-        return sorted(await _KINDS[kind](await visit.admin()))
+        return sorted(await _KINDS[kind](await visit.admin("access")))
 
     rows, refusal = [], None
     try:

@@ -23,12 +23,12 @@ from minikafka_client.schema_registry import SchemaRegistry
 
 logger = logging.getLogger("minikafka.console")
 
-Purpose = Literal["topology", "offsets", "doctor", "records", "other"]
+Purpose = Literal["topology", "offsets", "doctor", "records", "access", "other"]
 """A broker answers each connection in order, so what may take long has its own."""
 
 _SURVEY_TIMEOUT_S: Final = 2.5
 _CALL_TIMEOUT_MS: Final = 15_000
-_PARTITIONS_A_SECOND: Final = 2000
+_PARTITIONS_A_SECOND: Final = 1500
 _GAPS_TOLD: Final = 3
 _SUBJECTS_KEPT: Final = 32
 _READS_AT_ONCE: Final = 2

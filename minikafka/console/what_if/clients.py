@@ -52,15 +52,10 @@ class Clients:
         self._tasks: set[asyncio.Task[None]] = set()
         self._groups: list[str] = []
 
-    async def producer(self, acks: Acks, delivery_timeout_ms: float = 60_000) -> Producer:
+    async def producer(self, acks: Acks, **more: Any) -> Producer:
         """One that is connected."""
-        options = self._visit.connection(f"acks-{acks}") | _QUICK
-        made: Producer = Producer(
-            self._visit.options.bootstrap,
-            acks=acks,
-            delivery_timeout_ms=delivery_timeout_ms,
-            **options,
-        )
+        options = self._visit.connection(f"acks-{acks}") | _QUICK | more
+        made: Producer = Producer(self._visit.options.bootstrap, acks=acks, **options)
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
@@ -103,7 +98,7 @@ class Clients:
     async def start_load(self, partition_count: int) -> Load:
         """A few records a second with acks=all, to each partition in turn, and a group for them."""
         load = self.load = Load()
-        producer = await self.producer("all", delivery_timeout_ms=20_000)
+        producer = await self.producer("all", request_timeout_ms=6000, delivery_timeout_ms=30_000)
         consumer = await self.consumer("reader", "readers", auto_commit_ms=500)
 
         async def deliver(number: int) -> None:

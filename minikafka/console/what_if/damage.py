@@ -30,7 +30,7 @@ HARMS: Final = {
     "cut": (
         "cut off",
         "Clients reach it, other nodes do not. It may go on believing that it leads, but without "
-        "its followers it commits nothing.",
+        "its followers it commits nothing: a producer that writes there waits for its timeout.",
     ),
 }
 """For each way to harm a node: what the node then is, and what that means."""

@@ -14,10 +14,11 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from playwright.sync_api import Browser, expect
 
-from long_runs.console.chromium import chromium, window
+from long_runs.console.chromium import aside, chromium, window
 from long_runs.console.pictures import take, take_everywhere
 from minikafka.experiments.lab.meters import cpu_s
 from minikafka.operations import Survey
@@ -26,14 +27,24 @@ from minikafka_client import Admin, NewTopic, Producer, TopicPartition
 
 FIRST_VIEW_S = 1.0
 CORE_SHARE = 0.02
-OPENING_S = 10
+OPENING_S = 20
+SMALL = ("small-topic", "small-group")
+"""Measured before the cluster grows: the smaller it is, the more often it is asked."""
 PAGES = {
+    "small-topic": ("topic?name=small", "high watermark"),
+    "small-group": ("group?id=small", "small-11"),
     "cluster": ("cluster", "Metadata quorum"),
     "topic": ("topic?name=wide", "high watermark"),
     "groups": ("groups", "group-00001"),
     "transactions": ("transactions", "No partition is held back"),
     "records": ("records?name=large&order=follow", "of 5.0 MB"),
 }
+
+
+async def begin(bootstrap: str) -> None:
+    async with Admin(bootstrap) as admin:
+        await admin.create_topic(NewTopic("small", 12))
+        await admin.alter_group_offsets("small", {TopicPartition("small", n): 0 for n in range(12)})
 
 
 async def fill(bootstrap: str) -> None:
@@ -55,7 +66,7 @@ async def fill(bootstrap: str) -> None:
                 f"group-{n:05}", {TopicPartition("wide", n % 5000): 0}
             ),
         )
-        assert len(await admin.list_groups()) == 10_000
+        assert len(await admin.list_groups()) > 10_000
 
 
 @contextmanager
@@ -92,7 +103,7 @@ def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle:
         opening_s = cpu_s(broker) - broker_s - idle * (time.monotonic() - began_s)
         share = share_of_a_core(broker, seconds) - idle
         expect(page.get_by_role("alert")).to_have_count(0)
-        take(page, f"{name}-huge")
+        take(page, f"measured-{name}")
         print(
             f"{name:<13} {first_s:8.2f} s {first_cpu_s:10.2f} s {opening_s:12.2f} s "
             f"{share:12.2%} {peak_megabytes(pid):10} MB",
@@ -103,21 +114,21 @@ def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=240, help="for each page (default: 240)")
+    parser.add_argument("--seconds", type=float, default=120, help="for each page (default: 120)")
     parser.add_argument("--page", action="append", choices=PAGES, help="only this one")
     options = parser.parse_args()
-    with Cluster(1) as cluster:
-        asyncio.run(fill(cluster.bootstrap))
-        time.sleep(OPENING_S)
-        idle = share_of_a_core(list(cluster.pids.values()), options.seconds / 3)
-        print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
-        print("page          first view   its CPU    broker: opening  broker: open  console's peak")
-        with chromium() as browser:
-            met = [
-                measure(browser, cluster, n, options.seconds, idle) for n in options.page or PAGES
-            ]
-            with console_process(cluster.bootstrap) as (url, _):
-                take_everywhere(browser, url, "huge", "cluster", "topic?name=wide")
+    pages, met = options.page or PAGES, []
+    print("page          first view   its CPU    broker: opening  broker: open  console's peak")
+    with Cluster(1) as cluster, chromium() as browser:
+        for grow, is_small in ((begin, True), (fill, False)):
+            aside(partial(asyncio.run, grow(cluster.bootstrap)))
+            time.sleep(5)
+            idle = share_of_a_core(list(cluster.pids.values()), options.seconds / 3)
+            print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
+            chosen = [name for name in pages if (name in SMALL) == is_small]
+            met += [measure(browser, cluster, name, options.seconds, idle) for name in chosen]
+        with console_process(cluster.bootstrap) as (url, _):
+            take_everywhere(browser, url, "huge", "cluster", "topic?name=wide")
     return int(not all(met))
 
 

@@ -49,7 +49,12 @@ function lane({ leader, highWatermark }, { broker, inSync, logEnd }, { at }) {
     "div.lane",
     { key: broker, class: role.replaceAll(" ", "-") },
     h("span.who", null, sign, h("b", null, `Broker ${broker}`), h("small", null, role)),
-    h("div.track", { ...ends, class: logEnd === null && "unknown" }, h("i.written"), h("i.committed")),
+    h(
+      "div.track",
+      { ...ends, class: logEnd === null && "unknown" },
+      h("i.written"),
+      h("i.committed"),
+    ),
     h("span.number", null, logEnd === null ? h("small", null, "no answer") : count(logEnd)),
   );
 }

@@ -66,17 +66,11 @@ export function handovers({ handovers: all }) {
   const [first] = all;
   if (!first) return null;
   const titles = ["Assignor", ...first.partitions.map((_, number) => `Partition ${number}`)];
-  return card(
-    "Who reads each partition",
-    `when member ${first.leaver} leaves`,
-    table(
-      titles,
-      all.map((each) => [
-        each.assignor,
-        each.assignor,
-        ...each.partitions.map((p) => fate(each, p)),
-      ]),
-      "",
-    ),
+  const rows = table(
+    titles,
+    all.map((each) => [each.assignor, each.assignor, ...each.partitions.map((p) => fate(each, p))]),
+    "",
   );
+  const occasion = `when member ${first.leaver} leaves`;
+  return card("Who reads each partition", occasion, h("div.handovers", null, rows));
 }

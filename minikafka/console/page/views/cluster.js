@@ -87,7 +87,7 @@ function holdings({ leaders, replicas }, size) {
 
 /** @param {Quorum | null} quorum */
 function quorumCard(quorum) {
-  if (!quorum) return card("Metadata quorum", null, empty("No active controller has answered."));
+  if (!quorum) return card("Metadata quorum", null, empty("It is not known; the reason is above."));
   const replicas = table(
     ["Node", "Role", "#Log end", "#Behind"],
     quorum.replicas.map(({ id, isVoter, logEnd }) => {

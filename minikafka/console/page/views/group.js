@@ -18,7 +18,8 @@ export function groupView({ id = "", page }) {
   /** @type {import("../core/live.js").Live<GroupView>} */
   const group = live("group", { id, page }, 500);
   const { value } = group;
-  const kind = value && [value.type && `${value.type} group`, value.assignor].filter(Boolean).join(" · ");
+  const kind =
+    value && [value.type && `${value.type} group`, value.assignor].filter(Boolean).join(" · ");
   return [
     heading(
       [id, value && stateBadge(value.state)],

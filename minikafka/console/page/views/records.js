@@ -32,7 +32,8 @@ export function recordsView(query) {
 async function read(query, signal) {
   /** @type {RecordPage} */
   let page = await get("records", query, signal);
-  for (let leg = 1; leg < SEARCH_LEGS && page.next && !page.records.length; leg++) {
+  for (let leg = 1; leg < SEARCH_LEGS && page.next; leg++) {
+    if (page.records.length || page.missing.length) break;
     page = await get("records", { ...query, cursor: page.next }, signal);
   }
   return page;

@@ -89,7 +89,8 @@ async def _play(stage: Stage) -> Steps:
     for assignor, how in _ASSIGNORS.items():
         yield told._replace(next=f"Let {_LEAVER} leave under {assignor}")
         paused, moved = await _leave(stage, assignor)
-        outcome = f"Of the four partitions of B and C, {paused} were paused and {moved} moved."
+        counts = f"{paused or 'none'} paused and {moved or 'none'} moved"
+        outcome = f"Of the four partitions of B and C, {counts}."
         told = Step(assignor, f"{outcome} {how}")
     yield told
 
