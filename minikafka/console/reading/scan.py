@@ -109,7 +109,7 @@ class Scan:
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
         try:
             batches = await self._survey.admin.read_batches(
-                unread.place, first, max_bytes=_FETCH_BYTES, timeout_ms=4 * self._survey.timeout_ms
+                unread.place, first, max_bytes=_FETCH_BYTES
             )
         except ClientError as error:
             self._survey.miss(partition_name(unread.place), error)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from minikafka.console.asking import Arguments, Json, long
-from minikafka.console.watching.logs import sizes_question
+from minikafka.console.watching.logs import roll_call_question, sizes_question
 from minikafka.console.watching.readings import Question
 from minikafka.console.watching.topology import Topology, is_under_replicated
 from minikafka.console.watching.visit import Visit
@@ -19,6 +19,7 @@ _DOCTOR_TIMEOUT_S: Final = 2.5
 def keep_history(visit: Visit) -> None:
     """Let timeline and rates go on, also while a page shows something else."""
     visit.readings.peek(visit.topology_question)
+    visit.readings.peek(roll_call_question(visit))
     visit.readings.peek(sizes_question(visit))
 
 

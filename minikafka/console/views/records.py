@@ -32,10 +32,10 @@ async def page(visit: Visit, arguments: Arguments) -> Json:
     topology = await visit.topology()
     places, note = _chosen(topology.topic(arguments.text("name")), arguments)
     is_forward = arguments.choice("order", ("", "oldest", "follow"), "") == "oldest"
-    starts = await leaders_marks(visit, topology, places, LogMark.LOG_START)
-    ends = await leaders_marks(visit, topology, places, LogMark.HIGH_WATERMARK)
-    stretches = {p: Stretch(p, starts[p], ends[p]) for p in places if p in starts and p in ends}
     survey = await visit.survey("records")
+    starts = await leaders_marks(survey, topology, places, LogMark.LOG_START)
+    ends = await leaders_marks(survey, topology, places, LogMark.HIGH_WATERMARK)
+    stretches = {p: Stretch(p, starts[p], ends[p]) for p in places if p in starts and p in ends}
     if unreachable := [partition_name(place) for place in places if place not in stretches]:
         survey.miss(some_of(unreachable), "left out, as no leader answers")
 

@@ -32,7 +32,7 @@ async def overview(visit: Visit, _: Arguments) -> Json:
         return {
             "open": [_transaction(each) for each in described if each.state in _OPEN],
             "total": len(names),
-            "holds": await _holds(visit, survey, topology, names),
+            "holds": await _holds(survey, topology, names),
             "missing": sentences(survey.gaps),
         }
 
@@ -56,11 +56,9 @@ def _transaction(transaction: TransactionDescription) -> Json:
     }
 
 
-async def _holds(
-    visit: Visit, survey: Survey, topology: Topology, names: dict[int, str]
-) -> list[Json]:
-    highs = await leaders_marks(visit, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
-    stables = await leaders_marks(visit, topology, [*highs], LogMark.LAST_STABLE)
+async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> list[Json]:
+    highs = await leaders_marks(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
+    stables = await leaders_marks(survey, topology, [*highs], LogMark.LAST_STABLE)
     held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
     places = [place for _, place in held[:_SHOWN]]
     producers = await survey.each(

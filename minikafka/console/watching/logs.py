@@ -10,7 +10,7 @@ from minikafka.console.asking import Json, long
 from minikafka.console.watching.readings import Question
 from minikafka.console.watching.topology import Topology
 from minikafka.console.watching.visit import Visit
-from minikafka.operations import log_dirs, topic_sizes
+from minikafka.operations import Survey, log_dirs, topic_sizes
 from minikafka_client import LogMark, PartitionInfo, TopicPartition
 
 _TIMEOUT_MS: Final = 3000
@@ -27,28 +27,51 @@ class Sizes(NamedTuple):
     every_s: float
 
 
-async def marks_of(
-    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
-) -> dict[tuple[int, TopicPartition], int]:
-    """The log end of each replica, or another mark of each leader, by (broker, partition)."""
-    admin = await visit.admin("offsets")
+def _shares(
+    topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+) -> dict[int, list[TopicPartition]]:
+    """What to ask each living broker: every replica for its log end, else the leader."""
     shares: dict[int, list[TopicPartition]] = {}
     for place in places:
         partition = topology.partitions[place]
         for broker in partition.replicas if mark is LogMark.LOG_END else (partition.leader,):
             shares.setdefault(broker, []).append(place)
+    return {broker: own for broker, own in shares.items() if broker in topology.live}
+
+
+async def leaders_marks(
+    survey: Survey, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+) -> dict[TopicPartition, int]:
+    """A mark other than the log end, of the partitions whose leaders tell it in time."""
+    shares, ask = _shares(topology, places, mark), survey.admin.list_replica_offsets
+    answers = await survey.each_broker(shares, lambda n, ms: ask(n, shares[n], mark, timeout_ms=ms))
+    return {place: offset for told in answers.values() for place, offset in told.items()}
+
+
+async def marks_at_once(
+    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+) -> dict[tuple[int, TopicPartition], int]:
+    """A mark by (broker, partition), for a moving picture: a broker that hesitates is left out."""
+    shares, ask = (
+        _shares(topology, places, mark),
+        (await visit.admin("offsets")).list_replica_offsets,
+    )
     answers = await visit.calls.each(
-        (broker for broker in shares if broker in topology.live),
-        lambda node: admin.list_replica_offsets(node, shares[node], mark, timeout_ms=_TIMEOUT_MS),
+        shares, lambda n: ask(n, shares[n], mark, timeout_ms=_TIMEOUT_MS)
     )
     return {(broker, p): offset for broker, told in answers.items() for p, offset in told.items()}
 
 
-async def leaders_marks(
-    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
-) -> dict[TopicPartition, int]:
-    """A mark other than the log end, of the partitions whose leaders tell it."""
-    return {p: offset for (_, p), offset in (await marks_of(visit, topology, places, mark)).items()}
+def roll_call_question(visit: Visit) -> Question[object]:
+    """Finds out which brokers are silent although they are not fenced."""
+
+    async def ask() -> object:
+        topology, describe = await visit.topology(), (await visit.admin("offsets")).describe_cluster
+        return await visit.calls.each(
+            topology.live, lambda n: describe(node_id=n, timeout_ms=_TIMEOUT_MS)
+        )
+
+    return Question("roll call", ask, lambda _: 1, outlives_changes=True)
 
 
 async def describe_partitions(
@@ -57,18 +80,17 @@ async def describe_partitions(
     """Partitions with all their marks, for the page."""
     # The later a mark is read, the further it is. So the last stable offset is read after the
     # high watermark, or it would seem held back; and log ends last, or they would seem short.
-    starts = await leaders_marks(visit, topology, places, LogMark.LOG_START)
-    highs = await leaders_marks(visit, topology, places, LogMark.HIGH_WATERMARK)
-    stables = await leaders_marks(visit, topology, places, LogMark.LAST_STABLE)
-    ends = await marks_of(visit, topology, places, LogMark.LOG_END)
+    order = (LogMark.LOG_START, LogMark.HIGH_WATERMARK, LogMark.LAST_STABLE, LogMark.LOG_END)
+    starts, highs, stables, ends = [await marks_at_once(visit, topology, places, m) for m in order]
 
     def describe(place: TopicPartition, partition: PartitionInfo) -> Json:
-        high, stable = highs.get(place), stables.get(place)
+        leading = partition.leader, place
+        high, stable = highs.get(leading), stables.get(leading)
         return {
             "number": place.partition,
             "leader": partition.leader,
             "epoch": partition.leader_epoch,
-            "logStart": long(starts.get(place)),
+            "logStart": long(starts.get(leading)),
             "highWatermark": long(high),
             "lastStable": None if high is None or stable is None else long(min(high, stable)),
             "replicas": [
@@ -89,11 +111,11 @@ def sizes_question(visit: Visit) -> Question[Sizes]:
     """The sizes of all logs. Each answer adds a point to the cluster's rates."""
 
     async def ask() -> Sizes:
-        topology = await visit.topology()
+        topology, survey = await visit.topology(), await visit.survey("sizes")
         every_s = max(2, topology.replica_counts.total() / _REPLICAS_A_SECOND)
-        ends = await leaders_marks(visit, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
+        ends = await leaders_marks(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
         visit.history.records.add(visit.now_ms(), ends, every_s)
-        directories = await log_dirs(await visit.survey())
+        directories = await log_dirs(survey)
         replicas = {
             (broker, place): replica.size_bytes
             for broker, own in directories.items()

@@ -22,8 +22,8 @@ from minikafka_client import (
     TopicPartition,
 )
 
-_QUORUM_TIMEOUT_MS: Final = 1500
-_METADATA_TIMEOUT_MS: Final = 4000
+_QUORUM_TIMEOUT_MS: Final = 3000
+_METADATA_TIMEOUT_MS: Final = 5000
 
 
 @dataclass(frozen=True)
@@ -89,9 +89,7 @@ async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None)
         quorum_error = error
 
     async def ask(node: int) -> tuple[str, list[Broker], dict[str, TopicDescription]]:
-        cluster_id, brokers = await describe_brokers(
-            Survey(admin, _METADATA_TIMEOUT_MS / 1000), node
-        )
+        cluster_id, brokers = await describe_brokers(Survey(admin), node)
         topics = await admin.describe_topics_at(node, timeout_ms=_METADATA_TIMEOUT_MS)
         return cluster_id, brokers, topics
 

@@ -23,10 +23,9 @@ from minikafka_client.schema_registry import SchemaRegistry
 
 logger = logging.getLogger("minikafka.console")
 
-Purpose = Literal["topology", "offsets", "doctor", "records", "access", "other"]
+Purpose = Literal["topology", "offsets", "sizes", "doctor", "records", "access", "other"]
 """A broker answers each connection in order, so what may take long has its own."""
 
-_SURVEY_TIMEOUT_S: Final = 2.5
 _CALL_TIMEOUT_MS: Final = 15_000
 _PARTITIONS_A_SECOND: Final = 1500
 _GAPS_TOLD: Final = 3
@@ -88,9 +87,7 @@ class Visit:
 
     async def survey(self, purpose: Purpose = "other") -> Survey:
         """For one look with `minikafka.operations`. Raises ClientError."""
-        survey = Survey(await self.admin(purpose), _SURVEY_TIMEOUT_S)
-        survey.silent_brokers.update(self.calls.silent)
-        return survey
+        return Survey(await self.admin(purpose))
 
     async def topology(self) -> Topology:
         """A recent one. Raises ClientError."""

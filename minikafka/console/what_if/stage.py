@@ -12,7 +12,7 @@ from minikafka.console.asking import Json, Refusal, long
 from minikafka.console.reading.entries import entries_of
 from minikafka.console.views.cluster import describe_brokers
 from minikafka.console.watching.history import Happening
-from minikafka.console.watching.logs import describe_partitions, marks_of
+from minikafka.console.watching.logs import describe_partitions, marks_at_once
 from minikafka.console.watching.topology import Topology
 from minikafka.console.watching.visit import Visit
 from minikafka.console.what_if.clients import Clients
@@ -98,7 +98,7 @@ class Stage:
 
         async def check() -> bool:
             self.seen = await self._visit.look()
-            ends = await marks_of(self._visit, self.seen, [place], LogMark.LOG_END)
+            ends = await marks_at_once(self._visit, self.seen, [place], LogMark.LOG_END)
             return all(ends.get((node, place)) == offset for node in nodes)
 
         await _wait(f"the log ends at {offset}", check)
@@ -139,6 +139,19 @@ class Stage:
             "hasReader": self.clients.has_reader,
             "handovers": self.handovers,
         }
+
+    async def still(self) -> Json:
+        """A picture to keep, in which every replica has answered."""
+        taken: Json = {}
+
+        async def check() -> bool:
+            taken.update(await self.picture())
+            (partition,) = taken["partitions"]
+            ends = [each["logEnd"] for each in partition["replicas"]]
+            return None not in (partition["highWatermark"], *ends)
+
+        await _wait("every replica answers", check)
+        return taken
 
     def note(self, happening: Happening) -> None:
         """Add to the timeline what only the scene knows."""

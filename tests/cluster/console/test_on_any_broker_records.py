@@ -131,7 +131,9 @@ def test_fault_11_markers_aborted_and_open_records_are_shown_as_such(console, to
             lambda page: [r["kind"] for r in page["records"]] == kinds[::-1], "records", name=name
         )
         assert [each["kind"] for each in everything(console, name, order="oldest")] == kinds
-        (partition,) = console.get("topic", name=name)["rows"]
+        (partition,) = console.until(lambda v: v["rows"][0]["lastStable"], "topic", name=name)[
+            "rows"
+        ]
         assert (partition["lastStable"], partition["highWatermark"]) == ("4", "5")
 
         def held(view: dict) -> list[tuple[str, str]]:

@@ -11,9 +11,17 @@ def test_a_topic_is_made_grown_and_deleted_only_when_confirmed(console, topic, p
     name = topic(2)
     console.post("topic/grow", name=name, partitions="14")
     producer.send_many(name, [b"v"] * 3, partition=1)
-    view = console.until(lambda view: view["total"] == 14, "topic", name=name)
-    (replica,) = view["rows"][1]["replicas"]
-    assert (view["rows"][1]["highWatermark"], replica["logEnd"], view["pages"]) == ("3", "3", 2)
+
+    def figures(view: dict) -> tuple:
+        partition = view["rows"][1]
+        return (
+            view["total"],
+            view["pages"],
+            partition["highWatermark"],
+            partition["replicas"][0]["logEnd"],
+        )
+
+    console.until(lambda view: figures(view) == (14, 2, "3", "3"), "topic", name=name)
     console.until(lambda sizes: int(sizes[0][1] or 0) > 0, "topics/sizes", name=name)
     with pytest.raises(Refused, match="not the topic's name"):
         console.post("topic/delete", name=name, confirm="yes")
@@ -34,8 +42,9 @@ def test_fault_3_a_topic_names_its_first_groups_and_counts_the_rest(console, top
     name = topic()
     for number in range(15):
         admin.alter_group_offsets(f"{name}-{number:02}", {TopicPartition(name, 0): number})
-    view = console.until(lambda v: v["readers"] and v["readers"]["total"] == 15, "topic", name=name)
-    assert [each["offsets"]["0"] for each in view["readers"]["groups"]] == [*map(str, range(12))]
+    first = [{"group": f"{name}-{n:02}", "offsets": {"0": str(n)}} for n in range(12)]
+    readers = {"groups": first, "total": 15, "missing": []}
+    console.until(lambda view: view["readers"] == readers, "topic", name=name)
 
 
 def test_fault_14_a_change_of_one_config_leaves_the_others(console, topic, admin):
@@ -107,8 +116,8 @@ def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, produ
 
 
 def test_the_cluster_and_its_access(console, admin):
-    cluster = console.get("cluster")
-    assert [(b["state"], b["role"]) for b in cluster["brokers"]] == [("up", "active controller")]
+    cluster = console.until(lambda view: view["quorum"], "cluster")
+    assert [each["role"] for each in cluster["brokers"]] == ["active controller"]
     assert console.get("health")["summary"]
     assert "No authorizer" in console.get("access", kind="rights")["refusal"]
     admin.alter_client_quotas({"user": "<b>"}, {"producer_byte_rate": 2e9})

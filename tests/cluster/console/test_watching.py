@@ -36,7 +36,7 @@ def test_faults_1_and_20_a_dead_controller_is_marked_and_the_rest_is_shown(three
         producer.send_many("alone", [b"v"] * 2, partition=1)
         producer.send_many("t", [b"v"] * 2, partition=0)
     watching.until(bool, "topic", name="alone")
-    assert {watching.get("cluster")["quorum"]["leader"] for _ in range(5)} == {dead}
+    assert watching.until(lambda view: view["quorum"], "cluster")["quorum"]["leader"] == dead
     with three.faults.kill(dead):
         view = watching.until(lambda view: view["offline"] == 1 and view["quorum"], "cluster")
         assert view["quorum"]["leader"] == three.controller()

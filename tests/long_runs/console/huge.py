@@ -122,7 +122,7 @@ def main() -> int:
     with Cluster(1) as cluster, chromium() as browser:
         for grow, is_small in ((begin, True), (fill, False)):
             aside(partial(asyncio.run, grow(cluster.bootstrap)))
-            time.sleep(5)
+            time.sleep(OPENING_S)
             idle = share_of_a_core(list(cluster.pids.values()), options.seconds / 3)
             print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
             chosen = [name for name in pages if (name in SMALL) == is_small]

@@ -31,11 +31,11 @@ async def _play(stage: Stage) -> Steps:
         await stage.damage.hold(leader, follower)
     (letter,) = clients.send(producer, "all", "hello")
     await stage.until_log_end(1, leader)
-    appended, copied = await stage.picture(), []
+    appended, copied = await stage.still(), []
     for follower in followers[:-1]:
         await stage.damage.heal((leader, follower))
         await stage.until_log_end(1, follower)
-        copied.append(await stage.picture())
+        copied.append(await stage.still())
     await stage.damage.heal((leader, followers[-1]))
     await stage.until("it is acknowledged", lambda: letter.state != "waiting" and letter.is_read)
 

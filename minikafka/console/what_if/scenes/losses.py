@@ -38,7 +38,7 @@ async def _acks(stage: Stage) -> Steps:
     await _until_answered(stage, clients.send(hasty, 1, "C", "D"))
     waiting = clients.send(careful, "all", "E")
     await stage.until_log_end(5, leader)
-    before = await stage.picture()
+    before = await stage.still()
     await stage.harm(leader, "kill")
     await stage.until("another leads", lambda: stage.partition().leader in followers)
     await stage.damage.heal(*links)
@@ -55,8 +55,8 @@ async def _acks(stage: Stage) -> Steps:
     yield Step(
         f"Lost: {listed(lost)}",
         f"""Broker {stage.partition().leader} leads now, and never got those three. The producer with
-        acks=all sent E again, and it took offset 2, which was C's. Nobody sends {listed(lost)}
-        again, and nobody was told: we only know because we have read the log.""",
+        acks=all sent E again, and it took offset 2, which was C's. Nobody sends
+        {listed(lost)} again, and nobody was told: we only know because we have read the log.""",
         f"Start broker {leader} again",
     )
     await stage.bring_back(leader)
