@@ -51,7 +51,7 @@ def changes_between(old: Topology, new: Topology) -> Iterator[Happening]:
     ids = [{(name, each.topic_id) for name, each in side.topics.items()} for side in (old, new)]
     for verb, topics in (("deleted", ids[0] - ids[1]), ("created", ids[1] - ids[0])):
         if topics:
-            text = f"Topic{'s' if len(topics) > 1 else ''} {verb}: {{}}."
+            text = f"Topic {verb}: {{}}."
             yield Happening("info", text, "", {name: [name] for name, _ in topics})
     lasting = {name for name, _ in ids[0] & ids[1]}
     alike: dict[_Change, dict[str, list[str]]] = {}

@@ -122,10 +122,11 @@ def main() -> int:
     with Cluster(1) as cluster, chromium() as browser:
         for grow, is_small in ((begin, True), (fill, False)):
             aside(partial(asyncio.run, grow(cluster.bootstrap)))
+            if not (chosen := [name for name in pages if (name in SMALL) == is_small]):
+                continue
             time.sleep(OPENING_S)
-            idle = share_of_a_core(list(cluster.pids.values()), options.seconds / 3)
+            idle = share_of_a_core(list(cluster.pids.values()), options.seconds)
             print(f"Without a page the broker takes {idle:.2%} of a core; that is subtracted.")
-            chosen = [name for name in pages if (name in SMALL) == is_small]
             met += [measure(browser, cluster, name, options.seconds, idle) for name in chosen]
         with console_process(cluster.bootstrap) as (url, _):
             take_everywhere(browser, url, "huge", "cluster", "topic?name=wide")

@@ -54,7 +54,7 @@ async def _acks(stage: Stage) -> Steps:
     lost = await stage.mark_lost()
     yield Step(
         f"Lost: {listed(lost)}",
-        f"""Broker {stage.partition().leader} leads now, and never got those three. The producer with
+        f"""Broker {stage.partition().leader} leads now, and never got them. The producer with
         acks=all sent E again, and it took offset 2, which was C's. Nobody sends
         {listed(lost)} again, and nobody was told: we only know because we have read the log.""",
         f"Start broker {leader} again",
