@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from minikafka.metadata.topic_names import (
     CONSUMER_OFFSETS_TOPIC,
@@ -32,6 +32,17 @@ if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.api")
+
+_SETTINGS_FOR_ONE_BROKER: Final = {
+    CONSUMER_OFFSETS_TOPIC: "offsets.topic.replication.factor=1",
+    TRANSACTION_STATE_TOPIC: (
+        "transaction.state.log.replication.factor=1 and transaction.state.log.min.isr=1"
+    ),
+    SHARE_GROUP_STATE_TOPIC: (
+        "share.coordinator.state.topic.replication.factor=1 and "
+        "share.coordinator.state.topic.min.isr=1"
+    ),
+}
 
 
 class AutoTopicCreationManager:
@@ -126,9 +137,16 @@ def _report(response: CreateTopicsResponse, client_id: str | None) -> dict[str, 
                 "topic %s was not created: error %d, %s",
                 result.name,
                 result.error_code,
-                result.error_message,
+                (result.error_message or "") + _remedy(result.name, result.error_code),
             )
     return failures
+
+
+def _remedy(topic: str, code: int) -> str:
+    """A file for one broker that predates share groups lacks their keys, for example."""
+    if code != ErrorCode.INVALID_REPLICATION_FACTOR or topic not in _SETTINGS_FOR_ONE_BROKER:
+        return ""
+    return f" Unless more brokers are to come, set {_SETTINGS_FOR_ONE_BROKER[topic]}, and restart."
 
 
 def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:

@@ -78,15 +78,19 @@ class StateUpdate(NamedTuple):
 
 
 class SharePartition:
-    """Owns the records `in_flight`; `written_start_offset` is the start as last stored."""
+    """Owns the records `in_flight`; `written_start_offset` is the start as last stored.
 
-    __slots__ = ("_changes", "in_flight", "written_start_offset")
+    `given_up` has what was archived at the delivery limit, until the host takes it out.
+    """
+
+    __slots__ = ("_changes", "given_up", "in_flight", "written_start_offset")
 
     def __init__(
         self, start_offset: int, written_start_offset: int, stored: Iterable[StateBatch] = ()
     ) -> None:
         """What lies between the `stored` batches is as if it had never been acquired."""
         self.written_start_offset = written_start_offset
+        self.given_up: list[RecordRange] = []
         self._changes: list[StateBatch] = []
         in_flight = self.in_flight = InFlightRecords(start_offset)
         for first, last, state, count in sorted(stored):
@@ -236,9 +240,11 @@ class SharePartition:
         """The records that are acquired."""
         return [each for each in self.in_flight.ranges if each.delivery.state is _ACQUIRED]
 
-    def expire_locks(self, config: DeliveryConfig, now_ms: int) -> None:
-        """Release the records whose lock has ended."""
-        self._release([r for r in self.held() if r.delivery.lock_ends_ms <= now_ms], config)
+    def expire_locks(self, config: DeliveryConfig, now_ms: int) -> list[RecordRange]:
+        """Release the records whose lock has ended, and return them."""
+        ended = [each for each in self.held() if each.delivery.lock_ends_ms <= now_ms]
+        self._release(ended, config)
+        return ended
 
     def release_member(self, member_id: str, config: DeliveryConfig) -> None:
         """Release all that a member holds: its session has ended."""
@@ -251,6 +257,8 @@ class SharePartition:
 
     def _released(self, config: DeliveryConfig, records: RecordRange) -> Delivery:
         is_last = records.delivery.delivery_count >= config.delivery_count_limit
+        if is_last:
+            self.given_up.append(records)
         return self._note(records, _ARCHIVED if is_last else _AVAILABLE)
 
     # -- what is to be stored ---------------------------------------------------------------------

@@ -58,6 +58,11 @@ class GroupStates:
         self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._initializing: set[str] = set()
 
+    @property
+    def is_busy(self) -> bool:
+        """Whether a change is under way."""
+        return bool(self._initializing) or any(turn.locked() for turn in self._turns.values())
+
     def initialize_soon(self, group_id: str) -> None:
         """Make the states that a group waits for. Each heartbeat asks for it until they are there,
         and so repeats what has failed, or what an earlier coordinator has left undone."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from minikafka.replication.purgatory import Purgatory
     from minikafka.replication.replica_manager import ReplicaManager
     from minikafka.replication.share.acknowledgements import AcknowledgementBatch
+    from minikafka.replication.share.in_flight import RecordRange
     from minikafka.replication.share.sessions import ShareSession, TopicIdPartition
     from minikafka.replication.share.share_partition import StateUpdate
     from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
@@ -37,6 +38,13 @@ logger = logging.getLogger("minikafka.share")
 
 OnWritten = Callable[[KafkaError | None], None]
 
+_LOCK_ENDED: Final = "share group %s: %s, %s: the lock of delivery %d has ended"
+_GIVEN_UP: Final = (
+    "share group %s: %s, %s: given up after %d deliveries (share.delivery.count.limit)"
+)
+_SKIPS: Final = (
+    "share group %s: %s begins at offset %d, behind %d records (share.auto.offset.reset)"
+)
 _RETRY_S: Final = 0.5
 _VERIFY_AFTER_S: Final = 5.0
 _FENCED: Final = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
@@ -62,7 +70,8 @@ class LeaderParts(NamedTuple):
 class LedSharePartition:
     """Owns `state`, None until it is loaded. `watchers` are the sessions that name it.
 
-    It closes when nobody needs it, or with the `error` that ends its fetches.
+    It closes when nobody needs it, or with the `error` that ends its fetches. It `is_busy`
+    while it has something to do with the share coordinator.
     """
 
     waiting: Final = None
@@ -77,7 +86,7 @@ class LedSharePartition:
         self._parts = parts
         self._leader_epoch = self._state_epoch = UNKNOWN
         self._end_at_first_fetch: int | None = None
-        self._is_busy = self._is_failing = self._must_verify = False
+        self.is_busy = self._is_failing = self._must_verify = False
         self._verified_at = 0.0
         self._unwritten: list[OnWritten] = []
         self._lock_timer: AgeTimer | None = None
@@ -104,7 +113,7 @@ class LedSharePartition:
         if self.replica.is_leader:
             self._wake()
         else:
-            self._close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+            self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def prepare(self) -> SharePartition | None:
         """The state, if records may be acquired now; else its watchers are woken when they may.
@@ -117,7 +126,7 @@ class LedSharePartition:
                 self._end_at_first_fetch = self.replica.high_watermark
         else:
             state.follow_log_start(self.replica.log.log_start_offset)
-            if not self._is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
+            if not self.is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
                 self._must_verify = True
         self._proceed()
         if self.error is not None:
@@ -178,7 +187,8 @@ class LedSharePartition:
         self._lock_timer = None
         if (state := self.state) is not None:
             # A loop may fire a timer up to a millisecond early.
-            state.expire_locks(self._config(), self._parts.age_clock.now_ms() + 1)
+            for each in state.expire_locks(self._config(), self._parts.age_clock.now_ms() + 1):
+                logger.info(_LOCK_ENDED, *self._names, *_described(each))
             if held := state.held():
                 self._watch_locks(min(each.delivery.lock_ends_ms for each in held))
             self._store_releases()
@@ -193,10 +203,12 @@ class LedSharePartition:
 
     def _proceed(self) -> None:
         """Send the request that is due; without any, close if nobody needs it."""
-        if self._is_busy or self.error is not None:
+        while self.state is not None and self.state.given_up:
+            logger.warning(_GIVEN_UP, *self._names, *_described(self.state.given_up.pop(0)))
+        if self.is_busy or self.error is not None:
             return
         state, persister = self.state, self._parts.persister
-        self._is_busy = True
+        self.is_busy = True
         if state is None and self._end_at_first_fetch is not None and self.watchers:
             self._leader_epoch = self.replica.leader_epoch
             persister.read(self.key, self._leader_epoch, partial(self._answered, self._loaded))
@@ -207,9 +219,9 @@ class LedSharePartition:
             done = partial(self._answered, self._written, state, update, len(self._unwritten))
             persister.write(self.key, self._request(update), done)
         else:
-            self._is_busy = False
+            self.is_busy = False
             if not self.watchers and (state is None or not state.held()):
-                self._close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+                self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def _request(self, update: StateUpdate) -> write.PartitionData:
         return write.PartitionData(
@@ -249,7 +261,7 @@ class LedSharePartition:
         self._retry()
 
     def _retry(self) -> None:
-        self._is_busy = False
+        self.is_busy = False
         self._proceed()
 
     def _loaded(self, result: Any) -> None:
@@ -259,9 +271,11 @@ class LedSharePartition:
             try:
                 start_offset = self._start_by_setting()
             except OSError as error:
-                self._close(KafkaError(ErrorCode.KAFKA_STORAGE_ERROR))
+                self.close(KafkaError(ErrorCode.KAFKA_STORAGE_ERROR))
                 self._parts.replicas.storage_failed(self.replica, error)
                 return
+            if (skipped := start_offset - self.replica.log.log_start_offset) > 0:
+                logger.info(_SKIPS, *self._names, start_offset, skipped)
         self.state = SharePartition(
             start_offset, result.start_offset, state_batches(result.state_batches)
         )
@@ -307,13 +321,13 @@ class LedSharePartition:
         if self.state is not None and code in (*_FENCED, *_NOT_INITIALIZED):
             self._unload()
         elif code in _FENCED:
-            self._close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+            self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
         elif code in _NOT_INITIALIZED:
             text = "The share group has not been assigned this partition."
-            self._close(KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text))
+            self.close(KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text))
         else:
             logger.error("share group %s: the state of %s is refused: %s", *self._names, code.name)
-            self._close(KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
+            self.close(KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
 
     def _tell_unwritten(self, error: KafkaError | None, count: int | None = None) -> None:
         told = self._unwritten[:count]
@@ -341,10 +355,18 @@ class LedSharePartition:
                     done, error or KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 )
 
-    def _close(self, error: KafkaError) -> None:
+    def close(self, error: KafkaError) -> None:
+        """End its fetches with `error`, and forget all that is not stored."""
         if self.error is None:
             self.error = error
             del self._parts.led[self.key]
             # Later: the purgatory may be going through them.
             self._parts.loop.call_soon(self.replica.watchers.pop, self, None)
             self._unload(error)
+
+
+def _described(records: RecordRange) -> tuple[str, int]:
+    """Their offsets and delivery count, for the log."""
+    first, last, delivery = records
+    offsets = f"offset {first}" if first == last else f"offsets {first} to {last}"
+    return offsets, delivery.delivery_count
