@@ -95,6 +95,10 @@ class QueueWorkers:
             verdict = await self._decide(work, record)
             if not work.is_abandoned:
                 verdict(record)
+        except asyncio.CancelledError:
+            if not work.is_abandoned:  # by the application: its lock would be renewed for ever
+                self._consumer.release(record)
+            raise
         finally:
             self._tasks.pop(work, None)
             self._backing_off.discard(work)
