@@ -108,6 +108,7 @@ class Broker:
         self.status = NodeStatus()
         self._metrics: MetricsEndpoint | None = None
         self.controller: ClusterController | None = None
+        self._controller_server: ControllerServer | None = None
         self._controllers: Listeners | None = None
         self._quorum: RaftManager | None = None
         self._to_controller: NodeToControllerChannel | None = None
@@ -135,6 +136,13 @@ class Broker:
         clients = None if self._server is None else self._server.listeners
         kinds = filter(None, (clients, self._controllers))
         return [address for listeners in kinds for address in listeners.unauthenticated()]
+
+    def forget_quota_usage(self) -> None:
+        """For the test kit: past connections and changes of topics count for no quota."""
+        if self._server is not None:
+            self._server.listeners.connection_quotas.forget_rates()
+        if self._controller_server is not None:
+            self._controller_server.controller.mutations.clear()
 
     @property
     def quorum(self) -> RaftManager | None:
@@ -225,7 +233,7 @@ class Broker:
         await self._security.start(quorum.image)
         server = None
         if controller is not None:
-            server = ControllerServer(
+            server = self._controller_server = ControllerServer(
                 controller,
                 quorum,
                 settings=settings,

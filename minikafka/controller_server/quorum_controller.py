@@ -73,7 +73,7 @@ class QuorumController:
         settings = controller.state.settings
         sample_ms = settings.controller_quota_window_size_seconds * 1000
         window = Window(settings.controller_quota_window_num, sample_ms)
-        self._mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
+        self.mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
         self._is_active = False
         self._activation_offset = -1
         # Broker id -> broker epoch of processes that have ended, also while another node led.
@@ -197,7 +197,7 @@ class QuorumController:
         if request.api_key not in STRICT_SINCE or caller is THIS_NODE:
             return None
         quotas, now_ms = self._controller.image.client_quotas, self._now_ms()
-        found = self._mutations.of(quotas, caller.principal.name, client_id or "", now_ms)
+        found = self.mutations.of(quotas, caller.principal.name, client_id or "", now_ms)
         is_strict = version >= STRICT_SINCE[request.api_key]
         return None if found is None else MutationQuota(*found, now_ms, is_strict=is_strict)
 

@@ -42,9 +42,9 @@ class Dispatcher:
         "_apis",
         "_make_context",
         "_modules",
-        "_throttler",
         "interceptor",
         "services",
+        "throttler",
     )
 
     def __init__(
@@ -60,7 +60,7 @@ class Dispatcher:
             ControllerContext if is_controller else RequestContext
         )
         self._apis: dict[int, Api] = {}
-        self._throttler = Throttler(services) if isinstance(services, BrokerServices) else None
+        self.throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
             services.channels.serve_own = self._serve_own_request
 
@@ -94,11 +94,9 @@ class Dispatcher:
             response_header,
             encode,
         )
-        if self.services.image.client_quotas and self._throttler is not None:
+        if self.services.image.client_quotas and self.throttler is not None:
             handle = self.interceptor or self.handle
-            self._throttler.serve(
-                handle, api, context, partial(decode, frame, position), len(frame)
-            )
+            self.throttler.serve(handle, api, context, partial(decode, frame, position), len(frame))
             return
         request, _ = decode(frame, position)
         (self.interceptor or self.handle)(api, context, request)

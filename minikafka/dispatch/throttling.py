@@ -93,15 +93,27 @@ class Throttler:
                 self._unmute_later(connection, until - now)
         return max(0, round((until - now) * 1000))
 
+    def forget_usage(self) -> None:
+        """Every client begins anew, and is read again."""
+        for meters in (self._produced, self.fetched, self._request_time):
+            meters.clear()
+        for connection in list(self._muted_until):
+            self._unmute(connection)
+
     def _unmute_later(self, connection: ClientConnection, left_s: float) -> None:
         delay_s = min(ceil(left_s * 1000) / 1000, _LOOK_EVERY_S)  # timers count in ms
         self._loop.call_later(delay_s, self._unmute_if_due, connection)
 
     def _unmute_if_due(self, connection: ClientConnection) -> None:
+        if connection not in self._muted_until:
+            return
         left_s = self._muted_until[connection] - self._loop.time()
         if left_s >= 0.001 and not connection.closed:
             self._unmute_later(connection, left_s)
-            return
+        else:
+            self._unmute(connection)
+
+    def _unmute(self, connection: ClientConnection) -> None:
         del self._muted_until[connection]
         if not connection.closed:
             connection.unmute(THROTTLED)

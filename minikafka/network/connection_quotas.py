@@ -54,6 +54,12 @@ class ConnectionQuotas:
         self._limits = limits
         self._limits_by_listener = {}
 
+    def forget_rates(self) -> None:
+        """The connections so far count for no rate."""
+        self._broker_rate = self._new_rate()
+        self._listener_rates.clear()
+        self._measured_ip_rates.clear()
+
     def _of_listener(self, name: str) -> ListenerLimits:
         found = self._limits_by_listener.get(name)
         if found is None:

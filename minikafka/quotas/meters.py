@@ -27,6 +27,10 @@ class Meters(Generic[M]):
     def __len__(self) -> int:
         return len(self._meters)
 
+    def clear(self) -> None:
+        """Everybody begins anew."""
+        self._meters.clear()
+
     def of(self, quotas: Quotas, user: str, client_id: str, now_ms: int) -> tuple[M, float] | None:
         """A client's meter and its limit per second; None if it has no such quota."""
         quota = find_quota(quotas, self._key, user, client_id)

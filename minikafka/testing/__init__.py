@@ -14,7 +14,12 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from minikafka.testing.active_faults import Fault
-    from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
+    from minikafka.testing.client_types import (
+        BlockingAdmin,
+        BlockingConsumer,
+        BlockingProducer,
+        BlockingShareConsumer,
+    )
     from minikafka.testing.clients import connect
     from minikafka.testing.cluster import Cluster
     from minikafka.testing.errors import ClusterError, WaitTimeout
@@ -28,6 +33,7 @@ __all__ = [
     "BlockingAdmin",
     "BlockingConsumer",
     "BlockingProducer",
+    "BlockingShareConsumer",
     "Cluster",
     "ClusterError",
     "Event",
@@ -46,6 +52,7 @@ _MODULES = {
     "BlockingAdmin": "client_types",
     "BlockingConsumer": "client_types",
     "BlockingProducer": "client_types",
+    "BlockingShareConsumer": "client_types",
     "Cluster": "cluster",
     "ClusterError": "errors",
     "Event": "ipc.shared_files",

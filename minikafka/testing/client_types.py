@@ -21,6 +21,8 @@ from minikafka_client import (
     Producer,
     RecordMetadata,
     SentBatch,
+    ShareConsumer,
+    ShareRecord,
     TopicPartition,
 )
 from minikafka_client.serialization.records import K, V
@@ -146,6 +148,37 @@ class BlockingConsumer(ABC, Generic[K, V]):
 
     @abstractmethod
     def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None: ...
+
+
+class BlockingShareConsumer(ABC, Generic[K, V]):
+    """`ShareConsumer`, whose calls block. Its reads end as those of `BlockingConsumer` do."""
+
+    read_timeout: Duration | None
+    assignment: list[TopicPartition]
+    failure: BaseException | None
+    problem: str | None
+
+    start = _blocking(ShareConsumer.start)
+    stop = _plain(ShareConsumer.stop)
+    close = _blocking(ShareConsumer.close)
+    accept = _plain(ShareConsumer.accept)
+    release = _plain(ShareConsumer.release)
+    reject = _plain(ShareConsumer.reject)
+    commit = _blocking(ShareConsumer.commit)
+    backlog = _blocking(ShareConsumer.backlog)
+    delivery_limit = _blocking(ShareConsumer.delivery_limit)
+    metrics = _plain(ShareConsumer.metrics)
+
+    @abstractmethod
+    def __iter__(self) -> Iterator[ShareRecord[K, V]]: ...
+
+    @abstractmethod
+    def records(self, timeout_ms: float | None = None) -> Iterator[ShareRecord[K, V]]: ...
+
+    @abstractmethod
+    def next_batch(
+        self, timeout_ms: float | None = None, *, max_records: int | None = None
+    ) -> list[ShareRecord[K, V]]: ...
 
 
 class BlockingAdmin:

@@ -17,8 +17,13 @@ from minikafka.testing.other_tools import real_import
 from minikafka.testing.timing import Duration, timeout_s
 
 if TYPE_CHECKING:
-    from minikafka.testing.client_types import BlockingAdmin, BlockingConsumer, BlockingProducer
-    from minikafka_client import Admin, Consumer, Producer
+    from minikafka.testing.client_types import (
+        BlockingAdmin,
+        BlockingConsumer,
+        BlockingProducer,
+        BlockingShareConsumer,
+    )
+    from minikafka_client import Admin, Consumer, Producer, ShareConsumer
     from minikafka_client.serialization.records import DeserializerLike, K, SerializerLike, V
 
 Blocking = TypeVar("Blocking")
@@ -85,7 +90,8 @@ class ClientProxy:
     ) -> Any:
         reader = self._reader
         if name in _READS and hasattr(self._target, "next_batch"):
-            reader = self if all(each is None for each in (*arguments, *options.values())) else None
+            timeout_ms = arguments[0] if arguments else options.get("timeout_ms")
+            reader = self if timeout_ms is None else None
         return self._call(partial(method, *arguments, **options), reader)
 
     def _call(self, function: Callable[[], Any], reader: ClientProxy | None = None) -> Any:
@@ -149,6 +155,8 @@ async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None)
 def _standstill(consumer: Any) -> str:
     """What a consumer that has returned no record was waiting for."""
     settings = consumer._settings
+    if hasattr(consumer, "release"):
+        return _queue_standstill(consumer)
     sought = [*settings.topics, *([settings.pattern.pattern] if settings.pattern else [])]
     states = [
         f"{place.topic}-{place.partition} "
@@ -161,6 +169,18 @@ def _standstill(consumer: Any) -> str:
         + (f" from {', '.join(sought)}" if sought else "")
         + (f" in the group {settings.group_id}" if settings.group_id else "")
         + f"; {', '.join(states) or 'it has no partitions'}"
+    )
+
+
+def _queue_standstill(consumer: Any) -> str:
+    settings = consumer._settings
+    places = ", ".join(f"{topic}-{index}" for topic, index in consumer.assignment)
+    reads = f"it reads {places}" if places else "it has no partitions"
+    if held := consumer.metrics().get("records-held"):
+        reads += f", and has not acknowledged {held:g} records"
+    return (
+        f"{consumer._config.client_id} has got no record from {', '.join(settings.topics)} in the "
+        f"share group {settings.group}; {consumer.problem or reads}"
     )
 
 
@@ -220,6 +240,15 @@ def connect(
     value_deserializer: DeserializerLike[V] | None = None,
     **options: Any,
 ) -> Connection[BlockingConsumer[K, V], Consumer[K, V]]: ...
+@overload
+def connect(
+    client: type[ShareConsumer[Any, Any]],
+    /,
+    *arguments: Any,
+    key_deserializer: DeserializerLike[K] | None = None,
+    value_deserializer: DeserializerLike[V] | None = None,
+    **options: Any,
+) -> Connection[BlockingShareConsumer[K, V], ShareConsumer[K, V]]: ...
 @overload
 def connect(
     client: type[Admin], /, *arguments: Any, **options: Any

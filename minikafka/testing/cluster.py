@@ -243,7 +243,9 @@ class Cluster:
     def wait_until_consumed(
         self, group: str, topic: str | None = None, *, timeout: Duration | None = None
     ) -> None:
-        """Wait until the group has committed every record of `topic`, or of all its topics."""
+        """Wait until the group has committed every record of `topic`, or of all its topics; a
+        share group, until each is accepted, rejected or given up.
+        """
         __tracebackhide__ = True
         expect(lambda: self._inspector.require_consumed(group, topic), timeout)
 
@@ -289,14 +291,15 @@ class Cluster:
         """Let time pass for the brokers: retention, compaction, expiry and timeouts happen now.
 
         Group members and transactions time out only if their client has disconnected, or if
-        `silent` has their client id, member id, group instance id or transactional id.
+        `silent` has their client id, member id, group instance id or transactional id. The
+        locks of queues that run out meanwhile end, whoever holds them.
         """
         by_ms = round(seconds(duration) * 1000)
         self._nodes.events.add("time", f"advance by {duration}")
         self._time_machine.advance(by_ms, _as_collection(silent))
 
     def snapshot(self) -> Snapshot:
-        """Save topics, records, committed offsets, dynamic configs and the time.
+        """Save topics, records, the progress of groups, dynamic configs and the time.
 
         Raises ClusterError while a transaction is open or a fault harms a node.
         """

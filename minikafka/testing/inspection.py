@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.testing.errors import NotReadyError
-from minikafka.testing.ipc.specs import Member, TopicPartition
+from minikafka.testing.ipc.specs import Member, QueueProgress, TopicPartition
 from minikafka.testing.processes.nodes import Nodes
 from minikafka.testing.timing import retry
 
@@ -24,12 +26,22 @@ class Record(NamedTuple):
 
 
 class Group(NamedTuple):
-    """A group of either protocol. `state` is Kafka's: "Dead" for one that does not exist."""
+    """A group of any kind. `state` is Kafka's: "Dead" for one that does not exist.
+
+    In a share group, `committed` has the offsets below which every record is finished.
+    """
 
     state: str
     generation: int
     members: list[Member]
     committed: dict[TopicPartition, int]
+
+
+class _Queue(NamedTuple):
+    """The topics that a share group has read or asks for, and what is stored of them."""
+
+    topics: Sequence[str]
+    progress: dict[TopicPartition, QueueProgress]
 
 
 class Inspector:
@@ -87,39 +99,60 @@ class Inspector:
 
     def group(self, group: str) -> Group:
         """The group as its coordinator has it."""
-        state, generation, members, committed = self._nodes.call(
-            self.coordinator(group), "groups.describe", group
-        )
-        return Group(state, generation, [Member(*each) for each in members], committed)
+        return self._describe(group)[0]
+
+    def _describe(self, name: str) -> tuple[Group, _Queue | None]:
+        fields, topics = self._nodes.call(self.coordinator(name), "groups.describe", name)
+        state, generation, members, committed = fields
+        queue = None
+        if topics is not None:
+            parts = self._nodes.call_all("queues.progress", name).values()
+            progress = {key[1:]: QueueProgress(*part[key]) for part in parts for key in part}
+            committed = {p: at.start_offset for p, at in progress.items() if at.start_offset >= 0}
+            queue = _Queue(topics, progress)
+        return Group(state, generation, [Member(*each) for each in members], committed), queue
 
     def require_consumed(self, name: str, topic: str | None) -> None:
         """Raise NotReadyError unless the group has committed all records of the topic, or of all
-        topics for which it has assignments or offsets.
+        topics for which it has assignments or offsets. A share group must have finished them.
         """
-        group, view = self.group(name), self._nodes.view()
+        (group, queue), view = self._describe(name), self._nodes.view()
         used = [*group.committed, *(each for member in group.members for each in member.partitions)]
-        topics = sorted({each for each, _ in used}) if topic is None else [topic]
+        subscribed = view.topics.keys() & (queue.topics if queue else ())
+        topics = sorted(subscribed.union(each for each, _ in used)) if topic is None else [topic]
         if not topics:
             raise NotReadyError(f"group {name} is {group.state}, without partitions or offsets")
         for each in topics:
             if each not in view.topics:
                 raise NotReadyError(f"there is no topic {each}")
             for index in range(len(view.topics[each])):
-                offset, leader = group.committed.get((each, index)), view.leader(each, index)
-                unread = self._nodes.call(leader, "logs.next_record", each, index, offset or 0)
+                place, leader = (each, index), view.leader(each, index)
+                next_record = partial(self._nodes.call, leader, "logs.next_record", *place)
+                unread, note = next_record(group.committed.get(place, 0)), ""
+                if queue is not None and place in queue.progress:
+                    unread, note = _first_unfinished(queue.progress[place], unread, next_record)
                 if unread is not None:
                     raise NotReadyError(
-                        f"group {name} has not committed record {unread} of {each}-{index}; "
+                        f"group {name} has not {'finished' if queue else 'committed'} record "
+                        f"{unread} of {each}-{index}{note}; "
                         f"it is {group.state} with {len(group.members)} members"
                     )
 
     def require_stable(self, name: str, member_count: int) -> Group:
         """Raise NotReadyError unless the group has so many members, and they are fetching."""
-        group = self.group(name)
+        group, queue = self._describe(name)
         if len(group.members) != member_count or (member_count and group.state != "Stable"):
             clients = [member.client_id for member in group.members]
             raise NotReadyError(f"group {name} is {group.state} with members {clients}")
         # A member that starts at the latest offset misses what is written before it has looked.
+        if queue is not None and member_count:
+            topics = self._nodes.view().topics
+            assigned = {place for member in group.members for place in member.partitions}
+            for topic in sorted(topics.keys() & queue.topics):
+                for index in range(len(topics[topic])):
+                    if (topic, index) not in group.committed or not assigned:
+                        raise NotReadyError(f"group {name} has not fetched {topic}-{index} yet")
+            return group
         positions = self._nodes.call_all("positions.current").values()
         fetched = {(client, partition) for each in positions for client, partition, _ in each}
         for member in group.members:
@@ -128,3 +161,15 @@ class Inspector:
                 if not has_position and (member.client_id, (topic, index)) not in fetched:
                     raise NotReadyError(f"{member.client_id} has not fetched {topic}-{index} yet")
         return group
+
+
+def _first_unfinished(
+    progress: QueueProgress, offset: int | None, next_record: Callable[[int], int | None]
+) -> tuple[int | None, str]:
+    """The first record from `offset` on that is neither accepted nor archived, and a remark."""
+    for first, last, is_finished, delivery_count in progress.batches:
+        if offset is not None and first <= offset <= last:
+            if not is_finished:
+                return offset, f", which has come back from delivery {delivery_count}"
+            offset = next_record(last + 1)
+    return offset, ""

@@ -13,7 +13,13 @@ from typing import Any, NamedTuple
 
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.testing.ipc.shared_files import count_of
-from minikafka.testing.ipc.specs import LogState, Rewind, TopicPartition
+from minikafka.testing.ipc.specs import (
+    LogState,
+    QueuePartition,
+    QueueProgress,
+    Rewind,
+    TopicPartition,
+)
 from minikafka.testing.other_tools import real_os
 from minikafka.testing.processes.nodes import ClusterView, Nodes
 from minikafka.testing.time_machine import TimeMachine
@@ -32,11 +38,13 @@ class Snapshot(NamedTuple):
     topics: Mapping[str, TopicLayout]
     logs: Mapping[TopicPartition, LogState]
     offsets: Mapping[str, Any]
+    queues: Mapping[QueuePartition, Any]
     settings: Any
     clock_offset_ms: int
 
     def __repr__(self) -> str:
-        return f"Snapshot(topics={sorted(self.topics)}, groups={sorted(self.offsets)})"
+        groups = {*self.offsets, *(group for group, _, _ in self.queues)}
+        return f"Snapshot(topics={sorted(self.topics)}, groups={sorted(groups)})"
 
 
 class StateKeeper:
@@ -50,7 +58,7 @@ class StateKeeper:
         self._left_over: list[str] = []
         self._first_leader_epoch = 0
         settings = nodes.call(nodes.ids[0], "metadata.settings")
-        self.empty = Snapshot(f"{nodes.directory}/empty", {}, {}, {}, settings, 0)
+        self.empty = Snapshot(f"{nodes.directory}/empty", {}, {}, {}, {}, settings, 0)
 
     def snapshot(self) -> Snapshot:
         """Raises ClusterError while a transaction is open."""
@@ -60,6 +68,7 @@ class StateKeeper:
             nodes.call_all("network.hold_clients", True)
             view = nodes.settle()
             nodes.call_all("transactions.require_ended")
+            nodes.call_all("queues.require_stored")
             real_os.mkdir(directory)
             logs = self._gather("logs.save", directory)
             return Snapshot(
@@ -67,6 +76,7 @@ class StateKeeper:
                 _layouts(view),
                 {partition: LogState(*state) for partition, state in logs.items()},
                 self._gather("groups.offsets"),
+                self._gather("queues.progress"),
                 nodes.call(nodes.ids[0], "metadata.settings"),
                 self._time_machine.offset_ms,
             )
@@ -93,8 +103,12 @@ class StateKeeper:
             nodes.call_all("transactions.abort_all", not lives_on)
             logs = {key: LogState(*state) for key, state in self._gather("logs.states").items()}
             followed = {topic for client, (topic, _), _ in positions if client in keep}
+            nodes.call_all("queues.unload")
+            kept_queues = self._gather("groups.queues_of", keep) if keep else {}
+            followed.update(*kept_queues.values())
             replaced = self._restore_topics(snapshot, view, logs, followed)
-            nodes.call_all("groups.restore", snapshot.offsets, keep)
+            self._restore_groups(snapshot, keep, kept_queues, _layouts(view))
+            nodes.call_all("agent.forget_quota_usage")
             self._rewinds = [
                 each for each in self._rewinds if each.client in keep and not count_of(each.counter)
             ]
@@ -146,6 +160,30 @@ class StateKeeper:
             nodes.call_controller("metadata.restore", removed, created, snapshot.settings, emptied)
         )
         return removed
+
+    def _restore_groups(
+        self,
+        snapshot: Snapshot,
+        keep: Collection[str],
+        kept_queues: Mapping[str, Collection[str]],
+        before: Mapping[str, TopicLayout],
+    ) -> None:
+        """A kept queue of which the snapshot knows nothing goes on at the ends of its logs."""
+        layouts = {**before, **snapshot.topics}
+        progress: dict[QueuePartition, Any] = {
+            (group, topic, index): QueueProgress(
+                snapshot.logs.get((topic, index), _EMPTY_LOG).end_offset
+            )
+            for group, topics in kept_queues.items()
+            for topic in layouts.keys() & topics
+            for index in range(len(layouts[topic][1]))
+        }
+        progress |= snapshot.queues
+        queues: dict[str, list[TopicPartition]] = {group: [] for group in kept_queues}
+        for group, topic, index in progress:
+            queues.setdefault(group, []).append((topic, index))
+        self._nodes.call_all("groups.restore", snapshot.offsets, queues, keep)
+        self._nodes.call_all("queues.restore", progress)
 
     def _gather(self, command: str, *arguments: object) -> dict[Any, Any]:
         parts = self._nodes.call_all(command, *arguments).values()

@@ -34,13 +34,17 @@ class TimeMachine:
 
         So one thing can follow from another: a member times out, and a week later its group's
         offsets expire. Raises ValueError for a name in `silent` that nobody has.
+
+        For the locks of queues all the time passes in the first step. A worker that waits takes a
+        record as soon as it is free, and would else lose one delivery in each.
         """
         nodes, silent = self._nodes, tuple(silent)
         if unknown := set(silent).difference(*nodes.call_all("agent.participants").values()):
             raise ValueError(f"no member of a group and no transaction is named {sorted(unknown)}")
         since_ms = nodes.real_time_ms()
         for before_ms, after_ms in pairwise(_stops(by_ms)):
-            nodes.call_all("agent.step", self.offset_ms + after_ms, after_ms - before_ms, silent)
+            step = (self.offset_ms + after_ms, after_ms - before_ms, 0 if before_ms else by_ms)
+            nodes.call_all("agent.step", *step, silent)
         self._set_history((*self._history, (since_ms, self.offset_ms + by_ms)))
         retry(partial(_require_file_time_after, nodes.directory, since_ms))
 

@@ -31,7 +31,7 @@ KIT = """
 from typing import assert_type
 
 from minikafka.testing import BlockingConsumer, BlockingProducer, connect
-from minikafka_client import Admin, Consumer, Producer, RecordMetadata
+from minikafka_client import Admin, Consumer, Producer, RecordMetadata, ShareConsumer
 from minikafka_client.serializers import deserialize_int, serialize_str
 
 
@@ -47,6 +47,9 @@ def plain(bootstrap: str, kafka_producer: BlockingProducer, reader: BlockingCons
     with connect(Consumer, bootstrap, "t", value_deserializer=deserialize_int) as consumer:
         assert_type(next(iter(consumer)).value, int | None)
         consumer.commit()
+    with connect(ShareConsumer, bootstrap, "t", value_deserializer=deserialize_int) as worker:
+        assert_type(worker.next_batch()[0].value, int | None)
+        worker.accept(next(iter(worker)))
     with connect(Admin, bootstrap) as admin:
         assert_type(admin.list_topics(), list[str])
 
@@ -54,6 +57,8 @@ def plain(bootstrap: str, kafka_producer: BlockingProducer, reader: BlockingCons
 async def awaited(bootstrap: str) -> None:
     async with connect(Producer, bootstrap) as producer:
         assert_type(await producer.send("t", b"1"), RecordMetadata)
+    async with connect(ShareConsumer, bootstrap, "t", group="g") as worker:
+        assert_type((await worker.next_batch())[0].delivery_count, int)
 """
 
 

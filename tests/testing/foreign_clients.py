@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 PATIENCE_S = 30
@@ -110,6 +110,14 @@ class Clients:
         consumer = self.consumer(**options)
         consumer.assign([TopicPartition(topic, index, 0) for index in range(partitions)])
         return consumer
+
+    def worker(self, topic: str) -> ShareConsumer:
+        own = {"group_id": "g", "client_id": "worker", "share_acknowledgement_mode": "explicit"}
+        config = {"bootstrap_servers": self._shared["bootstrap_servers"], "fetch_wait_max_ms": 50}
+        worker = ShareConsumer({k.replace("_", "."): v for k, v in (config | own).items()})
+        self._stack.callback(worker.close)
+        worker.subscribe([topic])
+        return worker
 
     def admin(self) -> AdminClient:
         return self._stack.enter_context(AdminClient(self._config({"client_id": "admin"})))

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 from testing.foreign_clients import until
-from testing.projects import CLIENTS, PLAIN, Project, examples
+from testing.projects import ASYNC, CLIENTS, PLAIN, Project, examples
 
 FAILING = """
 from minikafka.testing import connect
@@ -60,11 +60,11 @@ def project(tmp_path):
 
 
 def test_the_examples_pass_and_a_failure_shows_the_events(project):
-    assert {*PLAIN, *CLIENTS, "test_async.py", "FailoverTest.java"} == examples().keys()
-    files = (project.write("test_failing.py", FAILING), *PLAIN, "test_async.py", "test_aiokafka.py")
+    assert {*PLAIN, *CLIENTS, *ASYNC, "FailoverTest.java"} == examples().keys()
+    files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
     said = project.run(*command, code=1)
-    assert "1 failed, 10 passed" in said, said
+    assert "1 failed, 12 passed" in said, said
     lines = said.partition("Kafka cluster events")[2].splitlines()[1:5]
     assert [" ".join(line.split()[1:]) for line in lines] == [
         "node 1 topic topic1 created, leaders [1]",

@@ -13,7 +13,8 @@ from confluent_kafka.admin import (
 )
 from testing.foreign_clients import PATIENCE_S, next_message, until
 
-from minikafka.testing import ClusterError
+from minikafka.testing import ClusterError, connect
+from minikafka_client import Admin, NewTopic, Producer
 
 
 def config(admin, kind, name, key):
@@ -167,3 +168,24 @@ def test_snapshots_need_a_whole_cluster_and_belong_to_it(one, three):
         three.restore(one.snapshot())
     with one.faults.pause(1), pytest.raises(ClusterError, match="end the faults"):
         one.snapshot()
+
+
+def test_a_reset_forgets_what_was_used_of_quotas(one):
+    def limit(admin):
+        limits = {"producer_byte_rate": 1000, "controller_mutation_rate": 1}
+        admin.alter_client_quotas({"client-id": "thrifty"}, limits)
+        until(lambda: admin.describe_client_quotas({"client-id": "thrifty"}))
+
+    with connect(Admin, one.bootstrap, client_id="thrifty") as admin:
+        limit(admin)
+        admin.create_topic(NewTopic("t", 100))
+        with connect(Producer, one.bootstrap, client_id="thrifty") as producer:
+            producer.send("t", bytes(500_000), partition=0)
+    one.reset()
+    with connect(Admin, one.bootstrap, client_id="thrifty") as admin:
+        limit(admin)
+        admin.create_topic(NewTopic("t", 1), timeout_ms=20_000)
+    with connect(
+        Producer, one.bootstrap, client_id="thrifty", delivery_timeout_ms=40_000
+    ) as sender:
+        assert [sender.send("t", b"x").offset for _ in range(2)] == [0, 1]

@@ -13,11 +13,12 @@ from minikafka.testing import (
     BlockingAdmin,
     BlockingConsumer,
     BlockingProducer,
+    BlockingShareConsumer,
     Cluster,
     WaitTimeout,
     connect,
 )
-from minikafka_client import Admin, Consumer, Producer
+from minikafka_client import Admin, Consumer, Producer, ShareConsumer
 
 READS = {
     "iter": lambda consumer: next(iter(consumer)),
@@ -87,7 +88,12 @@ def test_a_hook_may_call_its_own_client(one, clients):
 
 @pytest.mark.parametrize(
     ("typed", "client"),
-    [(BlockingProducer, Producer), (BlockingConsumer, Consumer), (BlockingAdmin, Admin)],
+    [
+        (BlockingProducer, Producer),
+        (BlockingConsumer, Consumer),
+        (BlockingShareConsumer, ShareConsumer),
+        (BlockingAdmin, Admin),
+    ],
 )
 def test_the_types_have_all_that_the_clients_have(typed, client):
     declared = {*vars(typed), *typed.__annotations__} - {"read_timeout"}

@@ -22,7 +22,7 @@ class Event(NamedTuple):
     """Something that happened in the cluster, `time_s` seconds after the last reset.
 
     `node` is None for what the test did. `kind` is one of fault, time, state, election, broker,
-    topic, group, error, connection and log.
+    topic, group, queue, error, connection and log.
     """
 
     time_s: float

@@ -11,6 +11,8 @@ CLIENTS: Final = "clients"
 """Stands for all clients where a fault names the peers of a node."""
 
 TopicPartition = tuple[str, int]
+QueuePartition = tuple[str, str, int]
+"""(share group, topic, partition)"""
 Peer = int | str
 """A node's id, or `CLIENTS`."""
 
@@ -89,6 +91,17 @@ class LogState(NamedTuple):
     end_offset: int
     size_bytes: int
     last_epoch: int
+
+
+class QueueProgress(NamedTuple):
+    """What is stored of a share partition; `start_offset` is -1 before its first fetch.
+
+    `batches` are (first offset, last offset, state, delivery count); state 0 is not finished.
+    """
+
+    start_offset: int
+    delivery_complete_count: int = 0
+    batches: Sequence[tuple[int, int, int, int]] = ()
 
 
 class PartitionInfo(NamedTuple):

@@ -26,6 +26,7 @@ from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.node.network import Network
 from minikafka.testing.node.positions import Positions
 from minikafka.testing.node.preparation import check_spec, format_node
+from minikafka.testing.node.queues import Queues
 from minikafka.testing.node.request_faults import RequestFaults
 from minikafka.testing.node.security import ClientListener, SecurityMetadata
 
@@ -107,7 +108,10 @@ class Agent:
         self._clock.replicas = services.replicas
         self._metadata = Metadata(self._broker, services, self._events)
         self._listener.attach(services)
+        self._request_faults.services = services
+        self._throttler = dispatcher.throttler
         self._logs = Logs(services)
+        self._queues = Queues(services)
         self._groups = Groups(services, presence, self._events)
         self._transactions = Transactions(services, presence, self._events)
         self._parts |= {
@@ -115,6 +119,7 @@ class Agent:
             "security": SecurityMetadata(self._metadata),
             "groups": self._groups,
             "transactions": self._transactions,
+            "queues": self._queues,
             "logs": self._logs,
             "positions": positions,
         }
@@ -184,11 +189,22 @@ class Agent:
         """All names by which `step` knows members and transactions."""
         return [*self._groups.names(), *self._transactions.names()] if self._is_serving else []
 
-    async def step(self, offset_ms: int, by_ms: int, silent: Collection[str]) -> None:
-        """Move the clock by `by_ms` to `offset_ms`, and do all that is due by then."""
+    def forget_quota_usage(self) -> None:
+        """Every client and address begins with its whole quotas."""
+        if self._is_serving:
+            assert self._throttler is not None, "a broker has one"
+            self._throttler.forget_usage()
+            self._broker.forget_quota_usage()
+
+    async def step(
+        self, offset_ms: int, by_ms: int, locks_by_ms: int, silent: Collection[str]
+    ) -> None:
+        """Move the clock by `by_ms` to `offset_ms`, and do all that is due by then. The locks of
+        queues grow older by `locks_by_ms` instead."""
         if self._is_serving and offset_ms != self._clock.wall.offset_ms:
             self._groups.require_loaded()
             self._transactions.pass_time(by_ms, silent)
             self._groups.pass_time(by_ms, silent)
+            self._queues.shift_locks(by_ms - locks_by_ms)
             await self._clock.step(offset_ms)
             await self._transactions.markers_written()

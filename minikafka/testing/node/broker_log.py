@@ -13,6 +13,7 @@ from minikafka.testing.node.network import Network
 
 _LOG: Final = logging.getLogger("minikafka.broker")
 _OF_CONNECTIONS: Final = ("minikafka.network", "minikafka.security")
+_OF_QUEUES: Final = "minikafka.share"
 _ABOUT_A_PEER: Final = "%s:%d "
 """How the lines of those packages begin when their first arguments are a peer's host and port."""
 
@@ -29,12 +30,14 @@ class BrokerLog(logging.Handler):
         logging.getLogger("asyncio").setLevel(logging.WARNING)
         for name in _OF_CONNECTIONS:
             logging.getLogger(name).setLevel(logging.DEBUG)
+        logging.getLogger(_OF_QUEUES).setLevel(logging.INFO)
         logging.captureWarnings(True)
 
     def show_all(self) -> None:
         """Every line is an event, whatever the setting."""
         self._is_whole = True
-        logging.getLogger().setLevel(logging.DEBUG)
+        for name in (None, _OF_QUEUES):
+            logging.getLogger(name).setLevel(logging.DEBUG)
 
     def configure(self, settings: BrokerSettings) -> None:
         """Take the level, and warn of settings as a broker's command does."""
@@ -50,12 +53,14 @@ class BrokerLog(logging.Handler):
         return super().format(shown)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """An event for a line about a client's connection, and for those of the level."""
+        """An event for a line about a client's connection or a queue, or of the level."""
         relay = None
         if record.name.startswith(_OF_CONNECTIONS) and str(record.msg).startswith(_ABOUT_A_PEER):
             relay = self._network.relay_at(tuple(record.args or ())[:2])
         if relay is not None:
             client = relay.client_id or "a client"
             self._events.add("connection", f"{client} at {self.format(record)}")
+        elif record.name == _OF_QUEUES:
+            self._events.add("queue", self.format(record))
         elif record.levelno >= logging.getLogger().level:
             self._events.add("log", self.format(record))

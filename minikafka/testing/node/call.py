@@ -35,6 +35,7 @@ class Call:
     def __init__(self, api: Api, context: RequestContext, request: Any) -> None:
         self._api = api
         self._context = context
+        self.services = context.services
         self.key = api.key
         self.version = context.version
         self.request = request
@@ -60,7 +61,7 @@ class Call:
         name = getattr(topic, "name", None) or getattr(topic, "topic", None)
         if name or not hasattr(topic, "topic_id"):
             return name or ""
-        known = self._context.services.image.topics_by_id.get(topic.topic_id)
+        known = self.services.image.topics_by_id.get(topic.topic_id)
         return "" if known is None else known.name
 
     def places(self) -> Iterator[tuple[Place, Any]]:

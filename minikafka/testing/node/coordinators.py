@@ -23,16 +23,16 @@ if TYPE_CHECKING:
     from minikafka.network.client_connection import ClientConnection
     from minikafka.services.node_services import BrokerServices
     from minikafka.testing.ipc.shared_files import EventLog
-    from minikafka.testing.ipc.specs import Member
+    from minikafka.testing.ipc.specs import Member, TopicPartition
     from minikafka.testing.node.call import Call
     from minikafka.testing.node.group_shard import GroupShard
 
-_OF_MEMBERS: Final = (
-    ApiKey.JOIN_GROUP,
-    ApiKey.SYNC_GROUP,
-    ApiKey.HEARTBEAT,
+_MODERN_HEARTBEATS: Final = (
     ApiKey.CONSUMER_GROUP_HEARTBEAT,
+    ApiKey.SHARE_GROUP_HEARTBEAT,
+    ApiKey.STREAMS_GROUP_HEARTBEAT,
 )
+_OF_MEMBERS: Final = (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.HEARTBEAT, *_MODERN_HEARTBEATS)
 _SPEAKER_FIELDS: Final = {
     **dict.fromkeys(_OF_MEMBERS, "member_id"),
     ApiKey.INIT_PRODUCER_ID: "transactional_id",
@@ -85,13 +85,22 @@ class Groups:
             call.observers.append(log)
             if call.key == ApiKey.JOIN_GROUP:  # is answered only when the rebalance ends
                 self._services.loop.call_soon(log)
-        if call.key == ApiKey.CONSUMER_GROUP_HEARTBEAT and call.request.member_id in self._removed:
+        if call.key in _MODERN_HEARTBEATS and call.request.member_id in self._removed:
             call.edits.append(_invite_to_rejoin)
 
     def describe(self, group: str) -> object:
-        """The fields of a `Group`."""
+        """The fields of a `Group`, and the topics if it is a share group."""
         shard = self._shard(group)
-        return (*shard.state_of(group), shard.members(group), shard.committed(group))
+        fields = (*shard.state_of(group), shard.members(group), shard.committed(group))
+        return fields, shard.queue_topics(group)
+
+    def queues_of(self, clients: Collection[str]) -> dict[str, list[str]]:
+        """The share groups in which these clients are members, with their topics."""
+        return {
+            group: topics
+            for shard, group, member in self._members()
+            if member.client_id in clients and (topics := shard.queue_topics(group)) is not None
+        }
 
     def names(self) -> list[str]:
         """The member ids, client ids and instance ids of all members."""
@@ -127,16 +136,23 @@ class Groups:
                 self._removed.append(member.member_id)
                 self._log(group)
 
-    async def restore(self, offsets: Mapping[str, Any], keep: Collection[str]) -> None:
-        """Remove all members but those of the clients in `keep`, and set all offsets."""
+    async def restore(
+        self,
+        offsets: Mapping[str, Any],
+        queues: Mapping[str, Collection[TopicPartition]],
+        keep: Collection[str],
+    ) -> None:
+        """Remove all members but those of the clients in `keep`, and set all offsets. `queues` has
+        by share group the partitions that have a state."""
         runtime = self._services.groups
         self._removed += (m.member_id for *_, m in self._members() if m.client_id not in keep)
         for shard in self._shards():
             own = {g: offsets[g] for g in offsets if runtime.partition_for(g) == shard.index}
             shard.restore(own, keep)
+            for group, partitions in queues.items():
+                if runtime.partition_for(group) == shard.index:
+                    shard.restore_queue(group, partitions)
             await shard.commit()
-            for group in shard.empty_share_groups():
-                await self._services.share_group_states.delete_group(group)
         self._logged.clear()
 
     def _log(self, group: str) -> None:
@@ -157,7 +173,7 @@ class Groups:
         # Like the coordinator itself, loaded with the first group: it would slow down the start.
         from minikafka.testing.node.group_shard import GroupShard
 
-        contexts = _contexts(self._services.groups, group)
+        contexts = active_contexts(self._services.groups, group)
         return [GroupShard(each, self._services.image) for each in contexts]
 
     def _shard(self, group: str) -> GroupShard:
@@ -221,7 +237,7 @@ class Transactions:
             await shard.commit()
 
     def _shards(self, transactional_id: str | None = None) -> list[TransactionShard]:
-        contexts = _contexts(self._services.transactions, transactional_id)
+        contexts = active_contexts(self._services.transactions, transactional_id)
         return [TransactionShard(each) for each in contexts]
 
 
@@ -231,8 +247,10 @@ def _invite_to_rejoin(response: Any) -> None:
         response.error_code, response.error_message = ErrorCode.UNKNOWN_MEMBER_ID, None
 
 
-def _contexts(runtime: CoordinatorRuntime[Any], key: str | None) -> list[CoordinatorContext[Any]]:
-    """All that are led here, or the one of `key`."""
+def active_contexts(
+    runtime: CoordinatorRuntime[Any], key: str | None
+) -> list[CoordinatorContext[Any]]:
+    """All that are led here, or the one of `key`. Raises NotReadyError."""
     found = list(runtime.contexts())
     if key is not None:
         name = f"{runtime.topic}-{runtime.partition_for(key)}"

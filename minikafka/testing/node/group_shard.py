@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from functools import partial
+from typing import TYPE_CHECKING, Any, cast
 
 from minikafka.coordinators.decision import CurrentTime, Decision
 from minikafka.coordinators.group import kinds, records
@@ -11,6 +12,8 @@ from minikafka.coordinators.group.classic import membership
 from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
 from minikafka.coordinators.group.classic.subscriptions import read_assignment
 from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.coordinators.group.modern.group import ModernGroup
+from minikafka.coordinators.group.modern.member import ModernMember
 from minikafka.coordinators.group.offsets import expiry
 from minikafka.coordinators.group.state import SESSION
 from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
@@ -20,17 +23,20 @@ from minikafka.protocol.records.group.offset_commit_value import OffsetCommitVal
 from minikafka.testing.ipc.specs import Member, TopicPartition
 from minikafka.testing.node.shard_writer import ShardWriter
 
+if TYPE_CHECKING:
+    from minikafka.coordinators.group.share.group import ShareGroup
+    from minikafka.coordinators.group.streams.group import StreamsGroup
+
 SavedOffsets = Mapping[TopicPartition, bytes]
 
 
 class GroupShard(ShardWriter):
-    """A short-lived view of an active shard; `index` is its partition."""
+    """A short-lived view of an active shard."""
 
     def __init__(
         self, context: CoordinatorContext[GroupCoordinatorShard], image: MetadataImage
     ) -> None:
         super().__init__(context)
-        self.index = int(context.name.rpartition("-")[2])
         self._state = context.shard.state
         self._image = image
 
@@ -48,16 +54,8 @@ class GroupShard(ShardWriter):
     def members(self, group: str) -> list[Member]:
         """The members with their assignments."""
         if (modern := self._state.modern_groups.get(group)) is not None:
-            topics = self._image.topics_by_id
             return [
-                Member(
-                    m.member_id,
-                    m.metadata.client_id,
-                    m.instance_id,
-                    tuple(
-                        sorted((topics[t].name, p) for t, p in m.assignment.held() if t in topics)
-                    ),
-                )
+                Member(m.member_id, m.metadata.client_id, m.instance_id, self._reads(modern, m))
                 for m in modern.members.values()
             ]
         if (classic := self._state.groups.get(group)) is None:
@@ -72,9 +70,22 @@ class GroupShard(ShardWriter):
             for m in classic.members.values()
         ]
 
+    def queue_topics(self, group: str) -> list[str] | None:
+        """The topics that a share group has read or asks for; None for any other group."""
+        modern = self._state.modern_groups.get(group)
+        if modern is None or modern.kind.name != "share":
+            return None
+        topics, begun = self._image.topics_by_id, cast("ShareGroup", modern).partitions.initialized
+        names = {topics[each].name for each in begun if each in topics}
+        return sorted(names | modern.all_subscribed_topics())
+
     def summary(self, group: str) -> str:
         """The group in one line."""
         state, generation = self.state_of(group)
+        if state == "NotReady":
+            streams = cast("StreamsGroup", self._state.modern_groups[group])
+            if obstacle := streams.configured(self._state.topics).obstacle:
+                return f"{group} is not ready: {obstacle[1]}"
         if state not in ("Stable", "Empty", "Dead"):
             return f"{group} is rebalancing"
         members = [
@@ -121,28 +132,44 @@ class GroupShard(ShardWriter):
         return True
 
     def restore(self, offsets: Mapping[str, SavedOffsets], keep: Collection[str]) -> None:
-        """Delete the groups without a member of a client in `keep`, and set all offsets.
-
-        Share groups are only emptied: their states must go first.
-        """
+        """Delete the groups without a member of a client in `keep`, and set all offsets."""
         for group in self.groups():
             gone = [each.member_id for each in self.members(group) if each.client_id not in keep]
             if group in self._state.groups:
                 gone += self._state.groups[group].pending_join_members
             for member_id in gone:
                 self.remove_member(group, member_id)
-            if not self.members(group) and not self._is_share_group(group):
+            if not self.members(group):
                 self.write(partial(self._delete, group))
         for group in {**self._state.offsets, **offsets}:
             self.write(partial(self._set_offsets, group, offsets.get(group, {})))
 
-    def empty_share_groups(self) -> list[str]:
-        """Those that `restore` has left."""
-        return [g for g in self.groups() if self._is_share_group(g) and not self.members(g)]
+    def restore_queue(self, group: str, partitions: Collection[TopicPartition]) -> None:
+        """Let it be a share group, of which just these partitions have a state."""
+        from minikafka.coordinators.group.share.group import PartitionStates, ShareGroup
 
-    def _is_share_group(self, group: str) -> bool:
-        modern = self._state.modern_groups.get(group)
-        return modern is not None and not modern.kind.commits_offsets
+        state = self._state
+        initialized = {
+            self._image.topics[name].topic_id: frozenset(i for t, i in partitions if t == name)
+            for name in {topic for topic, _ in partitions}
+        }
+        record = PartitionStates({}, initialized, ()).record(group, state.topics)
+        # The name may be that of a group of another kind, which is kept.
+        if not state.has(group) or state.find(ShareGroup, group) is not None:
+            self.write(lambda decision, now: decision.records.append(record))
+
+    def _reads(self, group: ModernGroup[Any], member: ModernMember) -> tuple[TopicPartition, ...]:
+        """Its partitions; in a streams group, those that its active tasks read."""
+        held, image = set(member.assignment.held()), self._image
+        if group.kind.name != "streams":
+            topics = image.topics_by_id
+            return tuple(sorted((topics[t].name, index) for t, index in held if t in topics))
+        return tuple(
+            (name, index)
+            for name in sorted(group.subscribed_topics(member) & image.topics.keys())
+            for index in sorted(image.topics[name].partitions)
+            if (group.source_of(name, image.topics[name].topic_id), index) in held
+        )
 
     def _delete(self, group: str, decision: Decision, now: CurrentTime) -> None:
         expiry.delete_group(self._state, group, decision)

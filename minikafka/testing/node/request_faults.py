@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -13,11 +13,18 @@ from minikafka.testing.ipc.shared_files import count_of, increment
 from minikafka.testing.ipc.specs import RequestFault
 from minikafka.testing.node.call import Call
 
+if TYPE_CHECKING:
+    from minikafka.services.node_services import BrokerServices
+
 
 class RequestFaults:
-    """The faults of one node, each with what it has to finish when it ends."""
+    """The faults of one node, each with what it has to finish when it ends.
+
+    `services` is set once they exist.
+    """
 
     def __init__(self, node: int) -> None:
+        self.services: BrokerServices | None = None
         self._node = node
         self._faults: dict[RequestFault, dict[Call, Callable[[], None]]] = {}
 
@@ -25,6 +32,11 @@ class RequestFaults:
         """These `RequestFault`s hold from now on."""
         own = [each for each in map(RequestFault._make, faults) if each.node in (None, self._node)]
         ended = self._faults
+        begun = {fault.api_key for fault in own if fault not in ended}
+        if ApiKey.SHARE_FETCH in begun and self.services is not None:
+            from minikafka.testing.node.share_faults import end_waiting_fetches
+
+            end_waiting_fetches(self.services)
         self._faults = {fault: ended.pop(fault, {}) for fault in own}
         for held in ended.values():
             for call in list(held):
@@ -66,6 +78,10 @@ class RequestFaults:
         code = ErrorCode(fault.error_code)
         if call.key == ApiKey.METADATA and code is not ErrorCode.REBOOTSTRAP_REQUIRED:
             call.edits.append(partial(_fail_topics, fault))  # clients still need the brokers
+        elif call.key in (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE):
+            from minikafka.testing.node.share_faults import refuse
+
+            refuse(call, code)
         elif fault.topic is None and fault.partition is None:
             call.refuse(code)
         else:

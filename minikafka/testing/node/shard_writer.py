@@ -12,9 +12,13 @@ from minikafka.protocol.errors import KafkaError
 
 
 class ShardWriter:
-    """Writes take effect at once; `commit` waits for the replicas. It is its own `Waiter`."""
+    """Writes take effect at once; `commit` waits for the replicas. It is its own `Waiter`.
+
+    `index` is the shard's partition.
+    """
 
     def __init__(self, context: CoordinatorContext[Any]) -> None:
+        self.index = int(context.name.rpartition("-")[2])
         self._context = context
         self._outcomes: asyncio.Queue[KafkaError | None] = asyncio.Queue()
         self._write_count = 0

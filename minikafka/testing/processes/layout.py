@@ -31,6 +31,7 @@ _DEFAULTS: Final = {
     # These logs last as long as the cluster, and only sealed segments are compacted.
     "offsets.topic.segment.bytes": str(1 << 20),
     "transaction.state.log.segment.bytes": str(1 << 20),
+    "share.coordinator.state.topic.segment.bytes": str(1 << 20),
 }
 
 

@@ -121,7 +121,8 @@ def _parse_right(user: str, right: str) -> list[Acl]:
 
 def _code(kind: type[AclOperation] | type[ResourceType], word: str) -> int:
     codes = {name.lower(): each.value for name, each in kind.__members__.items() if name != "ANY"}
-    found = codes.get(word.lower().replace("-", "_"))
+    wanted = re.sub("[-_]", "", word.lower())
+    found = next((codes[name] for name in codes if name.replace("_", "") == wanted), None)
     if found is None:
         raise ValueError(f"{word!r} in a right is none of {', '.join(codes)}")
     return found

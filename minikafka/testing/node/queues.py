@@ -1,0 +1,72 @@
+"""The share partitions that a node leads, and the states that it keeps as a share coordinator."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.testing.errors import NotReadyError
+from minikafka.testing.ipc.specs import QueuePartition, QueueProgress
+from minikafka.testing.node.coordinators import active_contexts
+
+if TYPE_CHECKING:
+    from minikafka.replication.share.in_flight import Delivery, RecordRange
+    from minikafka.services.node_services import BrokerServices
+    from minikafka.services.share.led_partition import LedSharePartition
+    from minikafka.testing.node.share_shard import ShareShard
+
+
+class Queues:
+    """Loads nothing of share groups before the broker has. Methods raise NotReadyError while a
+    shard is loading."""
+
+    def __init__(self, services: BrokerServices) -> None:
+        self._services = services
+
+    def progress(self, group: str | None = None) -> dict[QueuePartition, QueueProgress]:
+        """What is stored here, of one group or of all."""
+        found = (each for shard in self._shards() for each in shard.progress().items())
+        return {key: progress for key, progress in found if group in (None, key[0])}
+
+    def shift_locks(self, by_ms: int) -> None:
+        """Let all locks end so much later, or earlier. The clock's next jump ends those due."""
+        for led in self._led():
+            if (state := led.state) is not None:
+                for first, last, _ in state.held():
+                    state.in_flight.change(first, last, partial(_shifted, by_ms))
+
+    def require_stored(self) -> None:
+        """Raise NotReadyError while a change is on its way to a share coordinator."""
+        states = vars(self._services).get("share_group_states")
+        if (states is not None and states.is_busy) or any(led.is_busy for led in self._led()):
+            raise NotReadyError("a share group waits for its share coordinator")
+
+    def unload(self) -> None:
+        """Forget all locks, as at a change of leader; the next fetch reads the stored state."""
+        self.require_stored()
+        for led in self._led():
+            led.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+
+    async def restore(self, wanted: Mapping[QueuePartition, Any]) -> None:
+        """Store these `QueueProgress`es and no others, as far as they are coordinated here."""
+        for shard in self._shards():
+            shard.restore({key: QueueProgress(*each) for key, each in wanted.items()})
+            await shard.commit()
+
+    def _led(self) -> list[LedSharePartition]:
+        is_loaded = "share" in vars(self._services)
+        return list(self._services.share.partitions.led.values()) if is_loaded else []
+
+    def _shards(self) -> list[ShareShard]:
+        runtime = self._services.share_coordinators
+        if not (contexts := active_contexts(runtime, None)):
+            return []
+        from minikafka.testing.node.share_shard import ShareShard
+
+        return [ShareShard(each, runtime, self._services.image) for each in contexts]
+
+
+def _shifted(by_ms: int, held: RecordRange) -> Delivery:
+    return held.delivery._replace(lock_ends_ms=held.delivery.lock_ends_ms + by_ms)

@@ -1,0 +1,68 @@
+"""Reads and sets the states in one partition of `__share_group_state`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from minikafka.coordinators.decision import CurrentTime, Decision
+from minikafka.coordinators.group.modern.group import FIRST_EPOCH
+from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.coordinators.share import records
+from minikafka.coordinators.share.coordinator_shard import ShareCoordinatorShard
+from minikafka.coordinators.share.state import SharePartitionKey, ShareState, StateBatch
+from minikafka.coordinators.share_service import ShareCoordinators
+from minikafka.metadata.image import MetadataImage
+from minikafka.testing.ipc.specs import QueuePartition, QueueProgress
+from minikafka.testing.node.shard_writer import ShardWriter
+
+
+class ShareShard(ShardWriter):
+    """A short-lived view of an active shard."""
+
+    def __init__(
+        self,
+        context: CoordinatorContext[ShareCoordinatorShard],
+        runtime: ShareCoordinators,
+        image: MetadataImage,
+    ) -> None:
+        super().__init__(context)
+        self._states = context.shard.states
+        self._runtime = runtime
+        self._image = image
+
+    def progress(self) -> dict[QueuePartition, QueueProgress]:
+        """Of all share partitions whose topics exist."""
+        topics = self._image.topics_by_id
+        return {
+            (key.group_id, topics[key.topic_id].name, key.partition): QueueProgress(
+                state.start_offset, state.delivery_complete_count, state.batches
+            )
+            for key, state in self._states.items()
+            if key.topic_id in topics
+        }
+
+    def restore(self, wanted: Mapping[QueuePartition, QueueProgress]) -> None:
+        """Remove all states, and make those of `wanted` that belong here."""
+
+        def decide(decision: Decision, now: CurrentTime) -> None:
+            decision.records += map(records.tombstone, self._states)
+            for (group, topic, index), progress in wanted.items():
+                key = SharePartitionKey(group, self._image.topics[topic].topic_id, index)
+                if self._runtime.partition_for(key.coordinator_key) == self.index:
+                    decision.records.append(records.snapshot_record(key, _state(progress, now)))
+
+        self.write(decide)
+
+
+def _state(progress: QueueProgress, now: CurrentTime) -> ShareState:
+    """With the lowest epochs: its group is made anew, and a higher one would fence that."""
+    return ShareState(
+        snapshot_epoch=0,
+        state_epoch=FIRST_EPOCH,
+        leader_epoch=0,
+        start_offset=progress.start_offset,
+        delivery_complete_count=progress.delivery_complete_count,
+        created_ms=now.wall_ms,
+        written_ms=now.wall_ms,
+        batches=tuple(map(StateBatch._make, progress.batches)),
+    )

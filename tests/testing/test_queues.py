@@ -1,0 +1,308 @@
+"""Share groups and streams groups in a test cluster."""
+
+import asyncio
+from contextlib import ExitStack
+
+import pytest
+from confluent_kafka import AcknowledgeType
+from testing.foreign_clients import PATIENCE_S, until
+
+from minikafka.channel.connector import open_channel
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import streams_group_heartbeat as streams
+from minikafka.testing import Cluster, WaitTimeout, connect
+from minikafka_client import (
+    Admin,
+    BrokerError,
+    Producer,
+    ResourceType,
+    ShareConsumer,
+    TopicPartition,
+)
+
+JOBS = ("jobs", 0)
+LIMIT = "share.delivery.count.limit"
+
+
+@pytest.fixture
+def kafka(request):
+    return request.getfixturevalue(getattr(request, "param", "one"))
+
+
+@pytest.fixture
+def hire(kafka):
+    """Opens workers of the group g that take one record at a time and renew no lock."""
+    kafka.create_topic("jobs")
+    with ExitStack() as stack:
+
+        def hire(client_id="worker", **options):
+            usual = {"start": "earliest", "max_records": 1, "max_hold_ms": 0}
+            options = usual | {"client_id": client_id, "fetch_max_wait_ms": 50} | options
+            return stack.enter_context(
+                connect(ShareConsumer, kafka.bootstrap, "jobs", group="g", **options)
+            )
+
+        yield hire
+        kafka.faults.end_all()
+
+
+everywhere = pytest.mark.parametrize("kafka", ["one", "three"], indirect=True)
+
+
+def put(kafka, *values):
+    with connect(Producer, kafka.bootstrap) as producer:
+        producer.send_many("jobs", values)
+
+
+def take(worker):
+    (record,) = worker.next_batch(max_records=1)
+    return record
+
+
+def finish(worker):
+    worker.accept(record := take(worker))
+    worker.commit()
+    return record.value, record.delivery_count
+
+
+def texts(kafka, kind):
+    return [event.text for event in kafka.events() if event.kind == kind]
+
+
+def test_advance_ends_the_locks_that_have_run_out(kafka, hire):
+    with connect(Admin, kafka.bootstrap) as admin:
+        admin.alter_configs(ResourceType.GROUP, "g", {"share.record.lock.duration.ms": 60_000})
+    put(kafka, b"old", b"new")
+    first, second = hire("first"), hire("second")
+    take(first)
+    kafka.advance("40s")
+    newer = take(second)
+    assert texts(kafka, "queue") == []
+    kafka.advance("21s")
+    assert texts(kafka, "queue") == [
+        "share group g: jobs-0, offset 0: the lock of delivery 1 has ended"
+    ]
+    second.accept(newer)
+    assert finish(second) == (b"old", 2)
+    kafka.wait_until_consumed("g")
+
+
+@everywhere
+def test_one_advance_costs_a_waiting_worker_one_delivery(kafka, hire):
+    put(kafka, b"slow")
+    worker = hire(max_hold_ms=300_000, fetch_max_wait_ms=500)
+    record = take(worker)
+
+    async def read_on():
+        reading = asyncio.ensure_future(worker.next_batch(60_000))
+        await kafka.aio.advance("1d")
+        await asyncio.to_thread(until, lambda: record.delivery_count > 1)
+        reading.cancel()
+
+    asyncio.run(read_on())
+    assert record.delivery_count == 2
+    worker.accept(record)
+    kafka.wait_until_consumed("g")
+
+
+def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
+    one.create_topic("jobs")
+    put(one, b"too early")
+    with connect(Admin, one.bootstrap) as admin:
+        admin.alter_configs(ResourceType.GROUP, "g", {LIMIT: 2})
+    worker = clients.worker("jobs")
+    until(lambda: not worker.poll(0.01) and one.group("g").committed)
+    group = one.wait_for_group("g")
+    assert (group.members[0].partitions, group.committed) == ((JOBS,), {JOBS: 1})
+    put(one, b"poison")
+    (message,) = until(lambda: worker.poll(0.1))
+    worker.acknowledge(message, AcknowledgeType.RELEASE)
+    worker.commit_sync(PATIENCE_S)
+    with pytest.raises(
+        WaitTimeout, match="record 1 of jobs-0, which has come back from delivery 1"
+    ):
+        one.wait_until_consumed("g", timeout=0)
+    assert [each.delivery_count() for each in until(lambda: worker.poll(0.1))] == [2]
+    one.advance("30s")
+    one.wait_until_consumed("g")
+    assert texts(one, "queue") == [
+        "share group g: jobs-0 begins at offset 1, behind 1 records (share.auto.offset.reset)",
+        "share group g: jobs-0, offset 1: the lock of delivery 2 has ended",
+        f"share group g: jobs-0, offset 1: given up after 2 deliveries ({LIMIT})",
+    ]
+    assert "g is stable in generation 3; worker has jobs-0" in texts(one, "group")
+
+
+def test_a_worker_times_out_only_when_named_and_its_group_stays(kafka, hire):
+    worker = hire()
+    worker.read_timeout = 0
+    with pytest.raises(WaitTimeout, match="worker has got no record from jobs in the share group"):
+        take(worker)
+    before = until(lambda: worker.assignment and kafka.group("g"))
+    kafka.advance("30d")
+    assert kafka.group("g").members == before.members
+    with kafka.faults.cut(client="worker"):
+        kafka.advance("30d", silent="worker")
+        assert kafka.group("g").state == "Empty"
+    assert "g: worker has timed out" in texts(kafka, "group")
+    until(lambda: kafka.group("g").members)
+
+
+@everywhere
+@pytest.mark.parametrize("log_changes", [False, True])
+def test_a_snapshot_has_what_is_finished_and_how_often_the_rest_came(kafka, hire, log_changes):
+    put(kafka, b"a", b"b", b"c", b"d")
+    worker = hire()
+    finish(worker)
+    released, accepted = take(worker), take(worker)
+    worker.release(released)
+    worker.accept(accepted)
+    worker.commit()
+    snapshot = kafka.snapshot()
+    assert [finish(worker), finish(worker)] == [(b"b", 2), (b"d", 1)]
+    if log_changes:
+        put(kafka, b"e")
+        take(worker)
+    assert kafka.restore(snapshot) == ["worker"]
+    worker.close()
+    assert kafka.group("g").committed == {JOBS: 1}
+    worker = hire(start=None)
+    assert [finish(worker), finish(worker)] == [(b"b", 2), (b"d", 1)]
+    kafka.wait_until_consumed("g")
+    worker.close()
+    kafka.restore(snapshot)
+    with connect(Admin, kafka.bootstrap) as admin:
+        admin.alter_share_group_offsets("g", {TopicPartition(*JOBS): 3})
+    assert finish(hire(start=None)) == (b"d", 1)
+
+
+def test_going_back_forgets_a_queue_whose_topic_stays(kafka, hire):
+    put(kafka, b"a", b"b")
+    snapshot = kafka.snapshot()
+    for _ in range(2):
+        worker = hire()
+        assert (finish(worker), take(worker).delivery_count) == ((b"a", 1), 1)
+        with kafka.faults.cut(client="worker"):
+            worker.close(0)
+            kafka.restore(snapshot)
+        assert kafka.group("g") == ("Dead", 0, [], {})
+    with connect(Admin, kafka.bootstrap) as admin:
+        configs = admin.describe_configs(ResourceType.GROUP, "g")
+    assert configs["share.auto.offset.reset"].value == "latest"
+
+
+@everywhere
+def test_a_worker_that_is_kept_goes_on_where_the_reset_has_left_the_log(kafka, hire):
+    worker = hire()
+    for value in (b"first test", b"second test", b"third test"):
+        put(kafka, value, b"left over")
+        assert finish(worker) == (value, 1)
+        kafka.reset(keep="worker")
+        assert (len(kafka.group("g").members), kafka.records("jobs")) == (1, [])
+
+
+def test_errors_concern_partitions_and_leave_the_session_whole(kafka, hire):
+    put(kafka, b"a")
+    worker = hire(max_hold_ms=300_000)
+    record = take(worker)
+    with kafka.faults.error("ShareFetch", "NOT_LEADER_OR_FOLLOWER") as refused:
+        put(kafka, b"b")
+        until(lambda: worker.next_batch(20) or refused.hits)
+        assert worker.next_batch(100) == []
+    worker.accept(record)
+    worker.commit()
+    with kafka.faults.error("ShareAcknowledge", "INVALID_RECORD_STATE", count=1):
+        worker.accept(take(worker))
+        with pytest.raises(BrokerError, match="INVALID_RECORD_STATE"):
+            worker.commit()
+    kafka.advance("30s")
+    with kafka.faults.error("ShareFetch", "SHARE_SESSION_NOT_FOUND", count=1):
+        assert finish(worker) == (b"b", 2)
+    with kafka.faults.error("ShareGroupHeartbeat", "NOT_COORDINATOR", count=1) as moved:
+        moved.wait()
+    assert set(texts(kafka, "error")) == {
+        "ShareFetch of worker: NOT_LEADER_OR_FOLLOWER for jobs-0",
+        "ShareAcknowledge of worker: INVALID_RECORD_STATE for jobs-0",
+        "ShareFetch of worker: SHARE_SESSION_NOT_FOUND",
+        "ShareGroupHeartbeat of worker: NOT_COORDINATOR",
+    }
+
+
+def test_a_broker_without_queues(launcher):
+    with (
+        Cluster(launcher=launcher, api_versions={"ShareFetch": None}) as kafka,
+        pytest.raises(BrokerError, match="share groups came with Kafka"),
+        connect(ShareConsumer, kafka.bootstrap, "jobs", group="g"),
+    ):
+        pytest.fail("it has started")
+
+
+async def test_the_rights_of_a_worker(launcher):
+    rights = ["read topic jobs", "read,DescribeConfigs,AlterConfigs group g"]
+    security = {"kind": "plain", "tls": False, "rights": {"worker": rights}}
+    async with Cluster(launcher=launcher, security=security, topics=["jobs"]) as kafka:
+        async with connect(Producer, kafka.bootstrap, **kafka.client_settings("sdk")) as producer:
+            await producer.send("jobs", b"a")
+        options = {"group": "g", "start": "earliest", **kafka.client_settings("sdk", "worker")}
+        async with connect(ShareConsumer, kafka.bootstrap, "jobs", **options) as worker:
+            worker.accept(await anext(aiter(worker)))
+            await kafka.aio.wait_until_consumed("g")
+        assert texts(kafka, "error") == []
+
+
+@everywhere
+async def test_a_streams_group(kafka):
+    reads = streams.Subtopology(
+        subtopology_id="0",
+        source_topics=["words"],
+        state_changelog_topics=[streams.TopicInfo(name="counts")],
+    )
+    join = streams.StreamsGroupHeartbeatRequest(
+        group_id="app",
+        member_id="thread",
+        process_id="process",
+        rebalance_timeout_ms=60_000,
+        topology=streams.Topology(subtopologies=[reads]),
+        active_tasks=[],
+        standby_tasks=[],
+        warmup_tasks=[],
+    )
+
+    async def ask(request):
+        host, port = kafka.addresses[kafka.coordinator("app")].split(":")
+        channel = await open_channel(host, int(port), client_id="counter", timeout_s=PATIENCE_S)
+        try:
+            return await channel.call(request, streams.StreamsGroupHeartbeatResponse, PATIENCE_S)
+        finally:
+            channel.close()
+
+    async def get_tasks():
+        async with asyncio.timeout(PATIENCE_S):
+            while True:
+                if (answer := await ask(join)).active_tasks:
+                    return answer.member_epoch
+
+    await ask(join)
+    assert texts(kafka, "group") == ["app is not ready: Source topics words are missing."]
+    kafka.create_topic("words", 2)
+    await get_tasks()
+    assert kafka.group("app").members[0].partitions == (("words", 0), ("words", 1))
+    kafka.advance("46s", silent="counter")
+    assert not kafka.group("app").members
+    epoch = await get_tasks()
+    kafka.reset()
+    assert (kafka.group("app").state, kafka.topics()) == ("Dead", {})
+    beat = streams.StreamsGroupHeartbeatRequest(
+        group_id="app", member_id="thread", member_epoch=epoch
+    )
+    assert (await ask(beat)).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+
+
+def test_settings_for_one_broker_that_predate_queues(launcher):
+    config = {"share.coordinator.state.topic.replication.factor": 3}
+    with (
+        Cluster(launcher=launcher, config=config, topics=["jobs"]) as kafka,
+        connect(ShareConsumer, kafka.bootstrap, "jobs", group="g"),
+    ):
+        warning = until(lambda: texts(kafka, "log"))[0]
+    assert "set share.coordinator.state.topic.replication.factor=1 and" in warning
