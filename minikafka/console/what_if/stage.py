@@ -47,6 +47,7 @@ class Stage:
         """The topology when a wait has last looked."""
         self._visit = visit
         self._found = found
+        self._has_topic = False
         self._min_in_sync: int | None = None
 
     def partition(self, number: int = 0) -> PartitionInfo:
@@ -55,7 +56,7 @@ class Stage:
 
     async def create_topic(self, replicas: Sequence[Sequence[int]], min_in_sync: int) -> None:
         """With these brokers for each partition, the leader first."""
-        self._min_in_sync = min_in_sync
+        self._min_in_sync, self._has_topic = min_in_sync, True
         configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
         topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
         await (await self._visit.admin()).create_topic(topic)
@@ -167,7 +168,8 @@ class Stage:
             try:
                 await self.clients.close()
             finally:
-                await admin.delete_topic(self.topic, if_exists=True)
+                if self._has_topic:
+                    await admin.delete_topic(self.topic, if_exists=True)
         before = self._found.partitions
         moved = [
             place

@@ -26,8 +26,10 @@ export function chart(label, points, format) {
       h("path.line", { d: `M${run.join("L")}h0` }),
     ]);
   const gaps = points.map(([at, value], index) => {
-    const place = { "--from": `${x(at)}%`, "--to": `${x(points[index + 1]?.[0] ?? end)}%` };
-    return value === null ? h("div.gap", place, "not watched") : [];
+    if (value !== null) return [];
+    const [from, to] = [x(at), x(points[index + 1]?.[0] ?? end)];
+    const place = { "--from": `${from}%`, "--to": `${to}%`, title: "not watched" };
+    return h("div.gap", place, to - from > 25 && "not watched");
   });
 
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };
