@@ -14,7 +14,8 @@ function content(part, label, values, hint) {
   const isNull = values[`${part}As`] === "null";
   const input = h(part === "key" ? "input" : "textarea", { name: part, disabled: isNull });
   const kind = field(`${label} as`, select(KINDS, { name: `${part}As` }));
-  return h("div.pair", { key: part }, field(label, input, isNull && hint), kind);
+  const below = isNull ? hint : !values[part] && "Left like this it is empty, which is not null.";
+  return h("div.pair", { key: part }, field(label, input, below), kind);
 }
 
 /** @param {string} name @param {{ partition: number, offset: Long }} place */
