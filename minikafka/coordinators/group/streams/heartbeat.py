@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
     from minikafka.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.coordinators.group.classic.member import Client
-    from minikafka.coordinators.group.modern.member import ModernMember, Target
+    from minikafka.coordinators.group.modern.member import ModernMember, Partitions, Target
     from minikafka.coordinators.group.state import GroupsState
     from minikafka.protocol.messages.create_topics import CreatableTopic
 
@@ -83,7 +83,7 @@ def heartbeat(
     reached = membership.next_assignment(draft.group, member, owned)
     membership.set_assignment(state, draft, member, reached, now)
     state.extend_modern_session(draft.group, member, now.monotonic_ms)
-    response = _response(state, draft.group, request, before, delayed_by)
+    response = _response(state, draft.group, request, before, delayed_by, owned)
     missing_topics = draft.group.configured(state.topics).missing_topics
     decision.answer(waiter, HeartbeatResult(response, missing_topics))
 
@@ -183,6 +183,7 @@ def _response(
     request: StreamsGroupHeartbeatRequest,
     before: ModernMember | None,
     delayed_by: str | None,
+    owned: Target | None,
 ) -> StreamsGroupHeartbeatResponse:
     member = group.members[request.member_id]
     current = member.assignment
@@ -198,13 +199,24 @@ def _response(
         status=_statuses(state, group, member, delayed_by, announcements.shutdown_requester),
         endpoint_information_epoch=announcements.endpoint_epoch,
     )
-    if known is None or not current.has_same_partitions(known.assignment):
+    if (
+        known is None
+        or not current.has_same_partitions(known.assignment)
+        or (owned is not None and _differ(owned, current.partitions))
+    ):
         response.active_tasks = task_ids(TaskIds, current.partitions, ACTIVE)
         response.standby_tasks = task_ids(TaskIds, current.partitions, STANDBY)
         response.warmup_tasks = []
     if request.endpoint_information_epoch != announcements.endpoint_epoch:
         response.partitions_by_user_endpoint = partitions_by_endpoint(group, state.topics)
     return response
+
+
+def _differ(owned: Target, assigned: Partitions) -> bool:
+    """If so, the response that told the member of its tasks may have been lost."""
+    return {(source, index) for source, indexes in owned.items() for index in indexes} != {
+        (source, index) for source, indexes in assigned.items() for index in indexes
+    }
 
 
 def _statuses(

@@ -338,3 +338,16 @@ def test_an_empty_group_expires_with_its_offsets(bench: Bench) -> None:
     assert written(bench)[-4:] == [-1, -20, -17, -23]
     assert not bench.shard.state.has("g")
     assert not bench.shard.state.announcements
+
+
+def test_tasks_in_a_response_that_was_lost_come_again(bench: Bench) -> None:
+    one, two = Thread(bench, "one"), Thread(bench, "two")
+    settle(one)
+    two.beat()
+    one.beat(), one.beat()
+    two.beat()
+    given, two.active = two.active, set()
+    assert len(given) == 2
+    two.beat()
+    assert two.active == given
+    assert two.beat().active_tasks is None
