@@ -148,6 +148,10 @@ class ShareCoordinatorShard:
         before = self.summary(key)
         if data.state_epoch != UNKNOWN and data.state_epoch < before.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
+        is_repeated = key in self.states and data.state_epoch == before.state_epoch
+        if is_repeated and data.start_offset == UNKNOWN:
+            # A deposed group coordinator's, perhaps: the queue would begin anew at its end.
+            return
         state = replace(
             before,
             state_epoch=max(data.state_epoch, before.state_epoch),

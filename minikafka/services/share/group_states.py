@@ -106,11 +106,12 @@ class GroupStates:
         """Have an empty group begin anew in these partitions, at these offsets."""
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
+        by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
         async with self._turn(group_id):
             awaited = await self._decide(
                 group_id,
                 lambda state, decision: partition_states.announce_alteration(
-                    state, group_id, names, decision
+                    state, group_id, names, decision, by_config=by_config
                 ),
             )
             # The topics' other partitions get a state too: they are not ones that are added later.

@@ -49,6 +49,7 @@ _RETRY_S: Final = 0.5
 _VERIFY_AFTER_S: Final = 5.0
 _FENCED: Final = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
 _NOT_INITIALIZED: Final = (ErrorCode.INVALID_REQUEST, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+_OUTDATED: Final = (*_FENCED, *_NOT_INITIALIZED)
 
 
 class LeaderParts(NamedTuple):
@@ -85,6 +86,7 @@ class LedSharePartition:
         self.watchers: dict[ShareSession, TopicIdPartition] = {}
         self._parts = parts
         self._leader_epoch = self._state_epoch = UNKNOWN
+        self._seen_leader_epoch = replica.leader_epoch
         self._end_at_first_fetch: int | None = None
         self.is_busy = self._is_failing = self._must_verify = False
         self._verified_at = 0.0
@@ -128,6 +130,9 @@ class LedSharePartition:
             state.follow_log_start(self.replica.log.log_start_offset)
             if not self.is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
                 self._must_verify = True
+            if self._seen_leader_epoch != self.replica.leader_epoch:
+                # Another may have led meanwhile, in metadata that came all at once.
+                self._seen_leader_epoch, self._must_verify = self.replica.leader_epoch, True
         self._proceed()
         if self.error is not None:
             raise self.error
@@ -243,9 +248,11 @@ class LedSharePartition:
         if self.error is not None:
             return
         code = arguments[-1].error_code
-        if code in COORDINATOR_AWAY:
+        # To close would forget locks, and changes that are not stored.
+        if code in COORDINATOR_AWAY or (code and self.state is not None and code not in _OUTDATED):
             if not self._is_failing:
-                logger.warning("share group %s waits for the share coordinator of %s", *self._names)
+                text = "share group %s waits for the share coordinator of %s: %s"
+                logger.warning(text, *self._names, error_code(code).name)
             self._is_failing = True
             self._parts.loop.call_later(_RETRY_S, self._retry)
             self._tell_unwritten(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
@@ -318,7 +325,7 @@ class LedSharePartition:
         self._tell_unwritten(None, None if state.is_written else count)
 
     def _refused(self, code: ErrorCode) -> None:
-        if self.state is not None and code in (*_FENCED, *_NOT_INITIALIZED):
+        if self.state is not None:
             self._unload()
         elif code in _FENCED:
             self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))

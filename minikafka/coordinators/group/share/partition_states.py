@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from minikafka.coordinators.group.modern import membership
 from minikafka.coordinators.group.modern.group_draft import GroupDraft
 from minikafka.coordinators.group.share.group import PartitionStates, ShareGroup
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -83,16 +84,24 @@ def confirm_initialization(
 
 
 def announce_alteration(
-    state: GroupsState, group_id: str, names: Collection[str], decision: Decision
+    state: GroupsState,
+    group_id: str,
+    names: Collection[str],
+    decision: Decision,
+    *,
+    by_config: bool = False,
 ) -> Initialization:
     """Offsets of these topics are going to be set; that makes the group if need be.
 
     What is initialized stays so: if the alteration fails, the group goes on where it was.
+    An offset that is set `by_config` takes a new epoch, or it would count as a repetition.
     Raises KafkaError 68, 69.
     """
     is_new = not state.has(group_id)
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
     draft = GroupDraft(group, decision)
+    if by_config and not is_new:
+        membership.begin_epoch(state, draft)
     want(state, draft, names)
     return awaited(draft.group)
 
