@@ -14,7 +14,12 @@ from minikafka.experiments.questions.cluster import (
     usual_values,
     zero_copy,
 )
-from minikafka.experiments.questions.consuming import assignors, rebalances, who_assigns
+from minikafka.experiments.questions.consuming import (
+    assignors,
+    queue_or_group,
+    rebalances,
+    who_assigns,
+)
 from minikafka.experiments.questions.producing import (
     acks,
     batching,
@@ -37,6 +42,7 @@ EXPERIMENTS: Final[Sequence[Experiment]] = (
     assignors.EXPERIMENT,
     rebalances.EXPERIMENT,
     who_assigns.EXPERIMENT,
+    queue_or_group.EXPERIMENT,
     zero_copy.EXPERIMENT,
     replication.EXPERIMENT,
     failures.EXPERIMENT,

@@ -1,0 +1,205 @@
+"""The same jobs through a share group and through a consumer group."""
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Iterator
+from itertools import product
+from random import Random
+from typing import Any, Final
+
+from minikafka.experiments.answer import Answer, Bars, Claim
+from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.table import Row, Table, ratio
+from minikafka_client import ConsumerRecord, Producer, Retry, Service, ShareService
+
+_PARTITION_COUNT: Final = 4
+_JOB_COUNT: Final = 400
+_ODD_EVERY: Final = 80
+_ATTEMPTS: Final = 5
+_ARRIVAL_S, _WORK_S, _SLOW_S, _JOINING_S = 0.05, 0.1, 5.0, 20.0
+_RETRY: Final = Retry(attempts=_ATTEMPTS, backoff_ms=1_000, backoff_max_ms=1_000)
+_DEAD_LETTERS: Final = "dead-letters"
+_SETTINGS: Final = {
+    "share.coordinator.state.topic.num.partitions": "1",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+}
+_EVEN, _SLOW, _POISONOUS = "even", "some slow", "some poisonous"
+_SETUPS: Final = {
+    f"{kind}, {count} workers": (kind, count) for kind in ("group", "queue") for count in (4, 12)
+}
+
+
+class _Jobs:
+    """Writes the jobs, works them off, and notes when. A record's value is its job's number."""
+
+    def __init__(self, world: World, load: str) -> None:
+        self._world = world
+        self._load = load
+        self._written_s: dict[int, float] = {}
+        self._waits_s: list[float] = []
+        self._attempts: Counter[int] = Counter()
+        self._last_finished: dict[int, int] = {}
+        self._overtaken_count = self._finished_count = 0
+        self._all_finished = asyncio.Event()
+
+    async def write(self) -> None:
+        random = Random(0).random
+        async with Producer(self._world.bootstrap) as producer:
+            for number in range(_JOB_COUNT):
+                self._written_s[number] = self._world.loop.now
+                partition = int(random() * _PARTITION_COUNT)
+                await producer.send(TOPIC, b"%d" % number, partition=partition)
+                await asyncio.sleep(_ARRIVAL_S)
+
+    async def handle(self, record: ConsumerRecord[Any, Any]) -> None:
+        number = int(record.value or b"")
+        is_odd = self._load != _EVEN and number % _ODD_EVERY == _ODD_EVERY // 2
+        if not is_odd:
+            self._waits_s.append(self._world.loop.now - self._written_s[number])
+        await asyncio.sleep(_SLOW_S if is_odd and self._load == _SLOW else _WORK_S)
+        self._attempts[number] += 1
+        if is_odd and self._load == _POISONOUS and self._attempts[number] < _ATTEMPTS:
+            raise ValueError("this job is poisonous")
+        self._finished_count += 1
+        if self._finished_count == _JOB_COUNT:
+            self._all_finished.set()
+        last = self._last_finished.get(record.partition, -1)
+        self._overtaken_count += record.offset < last
+        self._last_finished[record.partition] = max(last, record.offset)
+        if is_odd and self._load == _POISONOUS:
+            raise ValueError("this job is poisonous, and now given up")
+
+    async def figures(self) -> Row:
+        """When all jobs are finished or given up."""
+        await self._all_finished.wait()
+        waits_ms = sorted(1000 * each for each in self._waits_s)
+        return {
+            "median_ms": waits_ms[len(waits_ms) // 2],
+            "p99_ms": waits_ms[len(waits_ms) * 99 // 100],
+            "late": sum(each > 1000 for each in waits_ms),
+            "overtaken": self._overtaken_count,
+        }
+
+
+@measurement(
+    Venue.SIMULATION,
+    {
+        "load": "jobs",
+        "setup": "setup",
+        "median_ms": "median wait (ms)",
+        "p99_ms": "99th percentile (ms)",
+        "late": "jobs that wait over 1 s",
+        "overtaken": "jobs finished out of order",
+    },
+)
+def waits(options: Options) -> Iterator[Row]:
+    """400 jobs of 100 ms arrive within 20 s, in four partitions by chance. Five of them may be slow
+    and take 5 s, or be poisonous: they fail five times, about a second apart, and go to a
+    dead-letter topic. Each worker does one job at a time; it is a `Service` that keeps the order of
+    its partitions, or a `ShareService`. A wait lasts from the write of an ordinary job until its
+    handler begins."""
+    logger = logging.getLogger("minikafka_client.service")  # It tells of every dead letter.
+    level = logger.level
+    logger.setLevel(logging.CRITICAL)
+    try:
+        for load, setup in product((_EVEN, _SLOW, _POISONOUS), _SETUPS):
+            figures = simulate(_work, load, *_SETUPS[setup], settings=_SETTINGS)
+            yield {"load": load, "setup": setup, **figures}
+    finally:
+        logger.setLevel(level)
+
+
+async def _work(world: World, load: str, kind: str, worker_count: int) -> Row:
+    await world.create_topic(partitions=_PARTITION_COUNT)
+    await world.create_topic(_DEAD_LETTERS)
+    jobs = _Jobs(world, load)
+    options: dict[str, Any] = {
+        "group": "workers",
+        "start": "earliest",
+        "concurrency": 1,
+        "retry": _RETRY,
+        "dead_letter_topic": _DEAD_LETTERS,
+        "stop_signals": (),
+    }
+
+    async def serve() -> None:
+        if kind == "queue":
+            await ShareService(jobs.handle, world.bootstrap, TOPIC, **options).run()
+        else:
+            await Service(jobs.handle, world.bootstrap, TOPIC, order="partition", **options).run()
+
+    for number in range(worker_count):
+        world.loop.machine(f"worker-{number}").start(serve)
+    await asyncio.sleep(_JOINING_S)
+    await jobs.write()
+    return await jobs.figures()
+
+
+def explain(waits: Table) -> Answer:
+    """Say whom a slow or poisonous job holds up, and what the queue gives up for it."""
+    even, slow, poisonous = (
+        {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _POISONOUS)
+    )
+    small_group, group, small_queue, queue = _SETUPS
+    return Answer(
+        summary="""A queue when jobs are independent and uneven: with more workers than partitions,
+            a slow or poisonous job holds up almost no other. A consumer group when order
+            counts.""",
+        finding=f"""In a consumer group, five slow jobs keep {slow[small_group].late} others waiting
+            for more than a second. With twelve workers it is still {slow[group].late}, for eight of
+            them have no partition. A queue with twelve workers keeps {slow[queue].late} waiting;
+            with four it is no better than the group ({slow[small_queue].late}), because each
+            partition then has one reader, too. Five poisonous jobs hold up {poisonous[group].late}
+            others in the group while they are retried, and {poisonous[queue].late} in the
+            queue.""",
+        advice=f"""Take a share group (KIP-932) for independent jobs, with several workers for each
+            partition or several handlers in each worker. The price is order: the queue finished
+            {slow[queue].overtaken} jobs after later ones of their partition, the group
+            {slow[group].overtaken}. Where only the records of one key must stay in order, a
+            `Service` with `order="key"` passes slow jobs within a consumer group. For even jobs
+            either will do: with four workers, 99 % of them wait at most {even[small_group].p99_ms}
+            ms in the group and {even[small_queue].p99_ms} ms in the queue.""",
+        charts=[
+            Bars("Jobs that wait more than a second", waits, "load", "late", "setup"),
+            Bars("The 99th percentile of the wait", waits, "load", "p99_ms", "setup"),
+        ],
+        claims=[
+            Claim(
+                "Workers beyond the partitions do not help a group (share of late jobs)",
+                ratio(slow[group].late, slow[small_group].late),
+                at_least=0.9,
+            ),
+            Claim(
+                "They let a queue pass slow jobs (share of the group's late jobs)",
+                ratio(slow[queue].late, slow[group].late),
+                at_most=0.1,
+            ),
+            Claim(
+                "With one worker for each partition it does not (the same share)",
+                ratio(slow[small_queue].late, slow[small_group].late),
+                at_least=0.8,
+            ),
+            Claim(
+                "A queue passes poisonous jobs (the same share)",
+                ratio(poisonous[queue].late, poisonous[group].late),
+                at_most=0.1,
+            ),
+            Claim("A group keeps the order (jobs out of it)", slow[group].overtaken, at_most=0),
+            Claim("A queue does not", slow[queue].overtaken, at_least=1),
+        ],
+    )
+
+
+EXPERIMENT: Final = Experiment(
+    name="queue-or-group",
+    question="When is a queue better than a consumer group?",
+    expectation="""A consumer group works through each partition in order, so one slow or failing
+        record should hold up all behind it. A queue should let other workers pass it.""",
+    measurements=(waits,),
+    explain=explain,
+    quick_s=15,
+    full_s=15,
+)
