@@ -9,6 +9,8 @@ python -m minikafka.sim --nodes 3 --seed 7 --shrink
                                               the fewest of its faults with which it still fails
 python -m minikafka.sim --workload transactions --nodes any --seeds 1000
                                               transactions and KIP-848 groups
+python -m minikafka.sim --workload queues --nodes any --seeds 1000
+                                              share groups and streams groups
 python -m minikafka.sim --workload rights --nodes any --seeds 1000
                                               an authorizer, and ACLs that change
 python -m minikafka.sim --workload disks --nodes any --seeds 1000
@@ -33,6 +35,8 @@ from minikafka.sim.cluster.scenario import run_cluster
 from minikafka.sim.cluster.shrink import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.parameters import FAULTS, STORAGE_FAULTS
+from minikafka.sim.queues import parameters as queues
+from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.rights import scenario as rights
 from minikafka.sim.scenario import Outcome, run_seed
 from minikafka.sim.transactions import parameters as transactions
@@ -40,13 +44,15 @@ from minikafka.sim.transactions.scenario import run_transactions
 
 ONE_NODE = "1"
 RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
+QUEUES = "queues"
 _BRANCHES = {
     RECORDS: BRANCHES,
     TRANSACTIONS: transactions.BRANCHES,
+    QUEUES: queues.BRANCHES,
     RIGHTS: rights.BRANCHES,
     DISKS: lost_disks.BRANCHES,
 }
-_FAULTS = {TRANSACTIONS: transactions.FAULTS, DISKS: lost_disks.MISHAPS}
+_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.MISHAPS}
 
 
 def main() -> int:
@@ -99,6 +105,7 @@ def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
     workloads: dict[str, Callable[..., ClusterOutcome]] = {
         RECORDS: partial(run_cluster, light=options.light),
         TRANSACTIONS: run_transactions,
+        QUEUES: run_queues,
         RIGHTS: rights.run_rights,
         DISKS: lost_disks.run_lost_disks,
     }
@@ -146,10 +153,10 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--workload",
-        choices=(RECORDS, TRANSACTIONS, RIGHTS, DISKS),
+        choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS),
         default=RECORDS,
-        help="the SDK's clients (records), transactions and KIP-848 groups, changing ACLs, "
-        "or voters that lose their disks",
+        help="the SDK's clients (records), transactions and KIP-848 groups, share and streams "
+        "groups (queues), changing ACLs, or voters that lose their disks",
     )
     parser.add_argument("--durability", choices=("page-cache", "fsync"), default="page-cache")
     parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
@@ -158,6 +165,7 @@ def _options() -> argparse.Namespace:
         help=f"comma-separated, some of: {', '.join(FAULTS)}; only if they are named: "
         f"{', '.join(STORAGE_FAULTS)}; in clusters: "
         f"{', '.join(CLUSTER_FAULTS)}; with transactions: {', '.join(transactions.FAULTS)}; "
+        f"with queues: {', '.join(queues.FAULTS)}; "
         f"with disks: {', '.join(lost_disks.MISHAPS)}; or none",
     )
     parser.add_argument("--keep", help="the numbers of the faults of a cluster that shall strike")

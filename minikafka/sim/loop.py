@@ -9,6 +9,7 @@ import gc
 import inspect
 import math
 import sys
+import traceback
 import warnings
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
@@ -290,7 +291,11 @@ def _unwind(task: asyncio.Task[Any]) -> None:
                         given.close()
             coroutine.close()
     except BaseException as error:  # noqa: BLE001  # what the dead say has no effect
-        _forget(error)
+        # Its frames may hold a coroutine that a `finally` could not start.
+        failure: BaseException | None = error
+        while failure is not None:
+            traceback.clear_frames(failure.__traceback__)
+            failure = failure.__context__
 
 
 def _forget(_: object) -> None:

@@ -8,13 +8,14 @@ import logging
 import sys
 import time
 
-from simulation import cluster_mutants, mutants, transaction_mutants
+from simulation import cluster_mutants, mutants, queue_mutants, transaction_mutants
 from simulation.mutant import SEEDS
 
 FAMILIES = {
     "broker": mutants.MUTANTS,
     "cluster": cluster_mutants.MUTANTS,
     "transactions": transaction_mutants.MUTANTS,
+    "queues": queue_mutants.MUTANTS,
 }
 MUTANTS = {
     f"{family}: {name}": each for family, found in FAMILIES.items() for name, each in found.items()

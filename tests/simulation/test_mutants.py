@@ -27,6 +27,17 @@ FOUND_SOON = (
     "transactions: a handler raises",
     "transactions: __consumer_offsets gets more partitions",
     "transactions: __transaction_state gets more partitions",
+    "queues: archived one delivery early",
+    "queues: delivered once too often",
+    "queues: all locks end with the first",
+    "queues: an update replaces the batches",
+    "queues: added partitions begin at their end",
+    "queues: latest applied at each load",
+    "queues: aborted records delivered",
+    "queues: the SDK's commit does not wait",
+    "queues: task assigned before it is revoked",
+    "queues: standby beside its active task",
+    "queues: a standby too few",
 )
 
 

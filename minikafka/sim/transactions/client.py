@@ -68,6 +68,12 @@ class ProtocolClient:
     async def call_once(self, call: Call) -> Any:
         """The response. Raises KafkaError with its code, or NETWORK_EXCEPTION if there is none."""
         broker_id = self._leaders.pop(call.route, None) or self.leader_of(call.route)
+        response = await self.call_at(broker_id, call)
+        self._leaders[call.route] = broker_id
+        return response
+
+    async def call_at(self, broker_id: int, call: Call) -> Any:
+        """As `call_once`, of this broker, whatever the route is."""
         if broker_id < 0:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
         try:
@@ -83,7 +89,6 @@ class ProtocolClient:
         self._cluster.loop.note(self._client_id, type(response).__name__, broker_id, code)
         if code:
             raise KafkaError(error_code(code))
-        self._leaders[call.route] = broker_id
         return response
 
     def leader_of(self, route: Route | None) -> int:

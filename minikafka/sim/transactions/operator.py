@@ -36,7 +36,8 @@ _COORDINATOR_KEY_TYPES: Final = (0, 1)
 class Operator:
     """`faults` are its changes, by name. One that fails because of another fault is not retried."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, input_topic: str = INPUT) -> None:
+        self._input_topic = input_topic
         self._cluster = cluster
         self._image = cluster.metadata.image
         self.faults: dict[str, WorkloadFault] = {
@@ -78,7 +79,7 @@ class Operator:
         await self._try(Call(None, election, 2))
 
     async def _grow_input(self, random: Random) -> None:
-        await self._add_partitions(INPUT, random)
+        await self._add_partitions(self._input_topic, random)
 
     async def _grow_internal_topics(self, random: Random) -> None:
         """Ask for more partitions, to which the keys would hash (ADR 15); then restart every

@@ -3,7 +3,7 @@
 Timeouts are a fraction of a second, so that a seed of a few virtual seconds runs into them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
@@ -16,11 +16,19 @@ INPUT_PARTITIONS: Final = 3
 OUTPUT_PARTITIONS: Final = 2
 BROKER_REQUEST_TIMEOUT_S: Final = 0.6
 
-_LOSE_PAGE_CACHE: Final = ("power", "power at an operation", "power all", "failing append")
+_LOSE_PAGE_CACHE: Final = (
+    "power",
+    "power at an operation",
+    "power all",
+    "failing append",
+    "failing fsync",
+    "full disk",
+)
 """Only with a flush after each record: Kafka promises nothing for transactions that lose some."""
 _NEED_PEERS: Final = (
     "cut",
     "isolate",
+    "split",
     "reset",
     "slow link",
     "kill all",
@@ -123,17 +131,33 @@ def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
     """The cluster of a seed, with some of `faults`; without a `topology` one node or three."""
+    weights = {fault: _WEIGHTS[fault] for fault in faults}
+    return hasty_cluster(random, topology, weights, lambda _: _settings(random, workload))
+
+
+def hasty_cluster(
+    random: Random,
+    topology: str | None,
+    weights: Mapping[str, int],
+    own_settings: Callable[[int], Mapping[str, float]],
+) -> ClusterParameters:
+    """One with short timeouts, that loses no committed record. `weights` say how often each fault
+    is drawn; `own_settings` is given the replication factor."""
     drawn = "3" if random() < 0.2 else "1"
     topology = topology or drawn
     replicas = min(3, sum(plan.is_broker for plan in TOPOLOGIES[topology]))
-    settings = _settings(random, replicas, workload)
+    numbers = {**_short_timeouts(replicas), **own_settings(replicas)}
+    if random() < 0.2:
+        # Transactions span segments, and coordinators load from compacted logs.
+        numbers |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
+    settings = {key: str(int(value)) for key, value in numbers.items()}
     excluded = set(_NEED_PEERS if replicas == 1 else ())
     if random() < 0.3:
         settings["log.flush.interval.messages"] = "1"
     else:
         excluded.update(_LOSE_PAGE_CACHE)
     possible = tuple(
-        fault for fault in faults if fault not in excluded for _ in range(_WEIGHTS[fault])
+        fault for fault in weights if fault not in excluded for _ in range(weights[fault])
     )
     return ClusterParameters(
         topology=topology,
@@ -149,8 +173,8 @@ def random_cluster(
     )
 
 
-def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> dict[str, str]:
-    settings = {
+def _short_timeouts(replicas: int) -> dict[str, float]:
+    return {
         "broker.session.timeout.ms": 700,
         "broker.heartbeat.interval.ms": 300,
         "replica.lag.time.max.ms": 700,
@@ -165,9 +189,14 @@ def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> di
         "min.insync.replicas": min(2, replicas),
         "offsets.topic.num.partitions": 1,
         "offsets.topic.replication.factor": replicas,
-        "transaction.state.log.num.partitions": 1 + (random() < 0.3),
         "transaction.state.log.replication.factor": replicas,
         "transaction.state.log.min.isr": min(2, replicas),
+    }
+
+
+def _settings(random: Random, workload: WorkloadParameters) -> dict[str, float]:
+    return {
+        "transaction.state.log.num.partitions": 1 + (random() < 0.3),
         "transaction.abort.timed.out.transaction.cleanup.interval.ms": 1000
         * workload.timeout_check_s,
         "group.consumer.session.timeout.ms": 1000 * workload.session_s,
@@ -176,7 +205,3 @@ def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> di
         "group.consumer.min.heartbeat.interval.ms": 100,
         "group.consumer.assignment.interval.ms": 0 if random() < 0.7 else 150,
     }
-    if random() < 0.2:
-        # Transactions span segments, and coordinators load from compacted logs.
-        settings |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
-    return {key: str(int(value)) for key, value in settings.items()}

@@ -66,15 +66,16 @@ class TransactionalProducer:
         response = await self._client.call(Call(self._coordinator, request, 5))
         self._enter_epoch(response.producer_id, response.producer_epoch)
 
-    async def prepare_produce(self, topic: str, index: int, value: str) -> Call:
-        """A Produce of one record; with version 1 its partition is added first."""
+    async def prepare_produce(self, topic: str, index: int, *values: str) -> Call:
+        """A Produce of one batch; with version 1 its partition is added first."""
         route = Route(topic, index)
         if self.version == 1 and route not in self._added:
             await self._add_partition(topic, index)
             self._added.add(route)
-        sequence = self._sequences[route] = self._sequences.get(route, -1) + 1
+        sequence = self._sequences.get(route, 0)
+        self._sequences[route] = sequence + len(values)
         batch = build_batch(
-            [(WallClock().now_ms(), None, value.encode(), ())],
+            [(WallClock().now_ms(), None, value.encode(), ()) for value in values],
             producer_id=self.producer_id,
             producer_epoch=self.epoch,
             base_sequence=sequence,

@@ -1,0 +1,82 @@
+"""Tells the checker what share partition leaders hand out, and what they are told.
+
+Workers could not: a delivery counts even if its response is lost, and a lock begins and ends by
+the leader's clock. Only arguments and results are passed on, not what a leader believes.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.replication.share.acknowledgements import AcknowledgementBatch, runs
+from minikafka.services.share.delayed_share_fetch import DelayedShareFetch
+from minikafka.services.share.led_partition import LedSharePartition, OnWritten
+from minikafka.services.share.partition_manager import SharePartitionManager
+from minikafka.sim.cluster.findings import Findings
+from minikafka.sim.queues.parameters import JOBS, WINDOW
+from minikafka.sim.queues.queue_checker import Leader, QueueChecker
+
+
+@contextmanager
+def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
+    """Watch all leaders, until the end of the block."""
+
+    def acquire(original: Any, fetch: DelayedShareFetch, place: Any, *rest: Any) -> Any:
+        member_id, led = fetch._session.member_id, fetch._session.partitions[place]
+        leader, in_flight = _leader(led), led.state.in_flight
+        ranges = original(fetch, place, *rest)
+        if ranges:
+            findings.tell(f"{member_id} acquires {ranges} of {JOBS}-{leader.partition}")
+            counts = {at: count for first, last, count in ranges for at in range(first, last + 1)}
+            checker.delivered(leader, member_id, counts)
+        if in_flight.end_offset - in_flight.start_offset >= WINDOW:
+            findings.reach("window full")
+        return ranges
+
+    def acknowledge(
+        original: Any,
+        led: LedSharePartition,
+        member_id: str,
+        batches: Sequence[AcknowledgementBatch],
+        done: OnWritten,
+    ) -> None:
+        leader = _leader(led)
+        said = [run for batch in batches for run in runs(batch, 0)]
+        types = {at: kind for first, last, kind in said for at in range(first, last + 1)}
+
+        def answer(error: KafkaError | None) -> None:
+            if error is None:
+                checker.answered(leader, types)
+            done(error)
+
+        findings.tell(f"{member_id} acknowledges {said} of {JOBS}-{leader.partition}")
+        checker.acknowledging(leader, member_id, types)
+        try:
+            original(led, member_id, batches, answer)
+        except KafkaError as error:
+            findings.tell(f"refused: {error}")
+            findings.reach("stale acknowledgement refused")
+            raise
+        checker.applied(leader, member_id, types)
+
+    def close_session(original: Any, manager: SharePartitionManager, session: Any) -> None:
+        if not session.is_closed:
+            checker.session_ends(session.member_id)
+        original(manager, session)
+
+    with ExitStack() as stack:
+        _wrap(stack, DelayedShareFetch, "_acquire_in", acquire)
+        _wrap(stack, LedSharePartition, "acknowledge", acknowledge)
+        _wrap(stack, SharePartitionManager, "close_session", close_session)
+        yield
+
+
+def _wrap(stack: ExitStack, owner: type, name: str, wrapper: Callable[..., Any]) -> None:
+    original = getattr(owner, name)
+    setattr(owner, name, lambda *arguments: wrapper(original, *arguments))
+    stack.callback(setattr, owner, name, original)
+
+
+def _leader(led: LedSharePartition) -> Leader:
+    return Leader(led.key.partition, led.replica, led.replica.leader_epoch, led._state_epoch)

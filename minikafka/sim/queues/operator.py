@@ -1,0 +1,100 @@
+"""An operator who sets the queue up, deletes its records, and alters its group's offsets."""
+
+import asyncio
+from contextlib import closing, suppress
+from typing import Any, Final
+
+from minikafka.metadata.image import GROUP_RESOURCE
+from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages import alter_share_group_offsets as alter
+from minikafka.protocol.messages import delete_records
+from minikafka.protocol.messages import incremental_alter_configs as configs
+from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.queues.parameters import (
+    EVENTS,
+    EVENTS_PARTITIONS,
+    GROUP,
+    HEARTBEAT_S,
+    JOBS,
+    JOBS_PARTITIONS,
+)
+from minikafka.sim.queues.stage import Stage
+from minikafka.sim.transactions.client import Call, ProtocolClient, Route
+from minikafka.sim.transactions.operator import Operator
+
+_ALTER_ATTEMPTS: Final = 15
+
+
+class QueueOperator:
+    """`faults` are its changes, by name, with those of the operator of transactions."""
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage = stage
+        self._of_cluster = Operator(stage.cluster, JOBS)
+        self.faults = self._of_cluster.faults | {
+            "delete records": self._delete_records,
+            "alter offsets": self._alter_offsets,
+        }
+
+    async def set_up(self) -> None:
+        """The group's configs come first: a broker that knows the topic knows them."""
+        workload = self._stage.workload
+        isolation = "read_committed" if workload.read_committed else "read_uncommitted"
+        own = [
+            configs.AlterableConfig(name="share.auto.offset.reset", value=workload.start),
+            configs.AlterableConfig(name="share.isolation.level", value=isolation),
+        ]
+        resource = configs.AlterConfigsResource(
+            resource_type=GROUP_RESOURCE, resource_name=GROUP, configs=own
+        )
+        request = configs.IncrementalAlterConfigsRequest(resources=[resource])
+        with closing(self._client()) as client:
+            await client.call(Call(None, request, 1, lambda done: done.responses[0].error_code))
+        await self._of_cluster.create_topics(
+            {JOBS: (JOBS_PARTITIONS, -1), EVENTS: (EVENTS_PARTITIONS, 1)}
+        )
+
+    async def _delete_records(self, random: Random) -> None:
+        """Up to a recent offset, where records are in flight."""
+        queue = self._stage.queue
+        index = int(random() * len(queue.indexes()))
+        offset = int(queue.log(index).end_offset * (1 - random() ** 2))
+        partition = delete_records.DeleteRecordsPartition(partition_index=index, offset=offset)
+        topic = delete_records.DeleteRecordsTopic(name=JOBS, partitions=[partition])
+        request = delete_records.DeleteRecordsRequest(topics=[topic], timeout_ms=400)
+        with closing(self._client()) as client, suppress(KafkaError):
+            await client.call_once(Call(Route(JOBS, index), request, 2, lambda _: 0))
+
+    async def _alter_offsets(self, random: Random) -> None:
+        """Send the workers out of their group, and move it back or forth in some partitions."""
+        stage = self._stage
+        partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
+        for index in stage.queue.indexes():
+            if not partitions or random() < 0.7:
+                offset = int(random() * (stage.queue.log(index).end_offset + 1))
+                stage.queue.altering(index, offset)
+                partitions.append(
+                    alter.AlterShareGroupOffsetsRequestPartition(
+                        partition_index=index, start_offset=offset
+                    )
+                )
+        topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=JOBS, partitions=partitions)
+        request = alter.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
+        call = Call(Route(CONSUMER_OFFSETS_TOPIC, GROUP), request, 0, _error_of_alteration)
+        stage.alterations += 1
+        with closing(self._client()) as client:
+            for _ in range(_ALTER_ATTEMPTS):
+                await asyncio.sleep(HEARTBEAT_S)
+                with suppress(KafkaError):  # Members are left, or a coordinator is away.
+                    await client.call_once(call)
+                    break
+        stage.alterations -= 1
+
+    def _client(self) -> ProtocolClient:
+        return ProtocolClient(self._stage.cluster, "operator")
+
+
+def _error_of_alteration(response: Any) -> int:
+    codes = (each.error_code for topic in response.responses for each in topic.partitions)
+    return int(response.error_code or max(codes))

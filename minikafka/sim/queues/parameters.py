@@ -1,0 +1,137 @@
+"""What a seed decides about queues and streams groups, and the situations that seeds must reach."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from minikafka.sim.cluster import parameters as clusters
+from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
+from minikafka.sim.transactions.parameters import hasty_cluster
+
+JOBS: Final = "jobs"
+JOBS_PARTITIONS: Final = 2
+GROUP: Final = "workers"
+EVENTS: Final = "events"
+EVENTS_PARTITIONS: Final = 2
+APPLICATION: Final = "counter"
+LOCK_S: Final = 1.0
+SESSION_S: Final = 0.8
+HEARTBEAT_S: Final = 0.2
+WINDOW: Final = 100
+"""Like the lock, the least that Kafka allows."""
+
+RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
+
+_WEIGHTS: Final = {
+    **dict.fromkeys(clusters.FAULTS, 1),
+    "kill": 3,
+    "pause": 2,
+    "isolate": 2,
+    "packet loss": 3,
+    "move leader": 6,
+    "grow input": 2,
+    "delete records": 2,
+    "alter offsets": 3,
+}
+FAULTS: Final = tuple(_WEIGHTS)
+
+BRANCHES: Final = (
+    "record accepted",
+    "record released",
+    "record rejected",
+    "lock renewed",
+    "lock ended",
+    "lock freed with its session",
+    "stale acknowledgement refused",
+    "record archived at its limit",
+    "marker acknowledged as a gap",
+    "aborted record kept back",
+    "unfinished record deleted",
+    "part of a batch acquired",
+    "window full",
+    "held record delivered by the next leader",
+    "queue began at the end",
+    "added partition delivered",
+    "offsets altered",
+    "state snapshot written",
+    "state log pruned",
+    "share coordinator changed",
+    "SDK committed",
+    "task revoked",
+    "task changed its owner",
+    "standby assigned",
+    "thread fenced",
+)
+
+
+class WorkloadParameters(NamedTuple):
+    """`workers` has the kind of each, `threads` the process of each member of the streams group.
+
+    A client dies, hangs or loses its connections about every `mishap_s` seconds. A batch has up to
+    `batch_size` jobs, of which `poison_share` always fail.
+    """
+
+    workers: tuple[str, ...]
+    threads: tuple[str, ...]
+    standby_count: int
+    start: str
+    read_committed: bool
+    delivery_limit: int
+    batch_size: int
+    poison_share: float
+    mishap_s: float
+
+
+def random_workload(random: Random) -> WorkloadParameters:
+    """The clients of a seed."""
+    others = (RAW, RAW, CONSUMER, SERVICE)
+    return WorkloadParameters(
+        workers=(RAW, *(others[int(random() * 4)] for _ in range(1 + int(random() * 2)))),
+        threads=tuple(f"process-{int(random() * 3)}" for _ in range(2 + int(random() * 3))),
+        standby_count=int(random() * 3),
+        start="latest" if random() < 0.5 else "earliest",
+        read_committed=random() < 0.5,
+        delivery_limit=2 + int(random() * 4),
+        batch_size=80 if random() < 0.1 else int(between(random, 2, 12)),
+        poison_share=0.04 * random(),
+        mishap_s=between(random, 0.7, 5.0),
+    )
+
+
+def random_cluster(
+    random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
+) -> ClusterParameters:
+    """The cluster of a seed, with some of `faults`; without a `topology` one node or three."""
+    weights = {fault: _WEIGHTS[fault] for fault in faults}
+    hasty = hasty_cluster(random, topology, weights, lambda n: _settings(random, n, workload))
+    return hasty._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
+
+
+def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> dict[str, float]:
+    settings: dict[str, float] = {
+        "transaction.state.log.num.partitions": 1,
+        "group.share.record.lock.duration.ms": 1000 * LOCK_S,
+        "group.share.min.record.lock.duration.ms": 1000 * LOCK_S,
+        "group.share.delivery.count.limit": workload.delivery_limit,
+        "group.share.partition.max.record.locks": WINDOW,
+        "group.streams.num.standby.replicas": workload.standby_count,
+        "group.streams.initial.rebalance.delay.ms": 0 if random() < 0.7 else 200,
+        "share.coordinator.state.topic.num.partitions": 1 + (random() < 0.3),
+        "share.coordinator.state.topic.replication.factor": replicas,
+        "share.coordinator.state.topic.min.isr": min(2, replicas),
+        "share.coordinator.write.timeout.ms": between(random, 300, 5_000),
+    }
+    for kind in ("share", "streams"):
+        settings |= {
+            f"group.{kind}.session.timeout.ms": 1000 * SESSION_S,
+            f"group.{kind}.min.session.timeout.ms": 1000 * SESSION_S,
+            f"group.{kind}.heartbeat.interval.ms": 1000 * HEARTBEAT_S,
+            f"group.{kind}.min.heartbeat.interval.ms": 1000 * HEARTBEAT_S,
+            f"group.{kind}.assignment.interval.ms": 0 if random() < 0.7 else 150,
+        }
+    if random() < 0.6:
+        settings |= {
+            "share.coordinator.snapshot.update.records.per.snapshot": int(random() * 6),
+            "share.coordinator.cold.partition.snapshot.interval.ms": between(random, 200, 2_000),
+            "share.coordinator.state.topic.prune.interval.ms": between(random, 100, 500),
+        }
+    return settings

@@ -1,0 +1,321 @@
+"""Checks a queue by a model of its own: who holds which record, and why a record is finished.
+
+It is told what leaders hand out and are told (`leader_probes`), what applications get, and what is
+committed to the queue's topic and to `__share_group_state`.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+from minikafka.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
+from minikafka.protocol.coordinator_records import SHARE
+from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
+from minikafka.replication.share.acknowledgements import AcknowledgeType
+from minikafka.replication.share.in_flight import FINISHED
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.log_files import Batch
+from minikafka.sim.cluster.partition_checker import CommittedLog
+from minikafka.sim.queues.parameters import JOBS, LOCK_S, WorkloadParameters
+from minikafka.sim.transactions.log_records import coordinator_records, is_commit_marker
+
+NONE_SKIPPED: Final = "a record is delivered until it is accepted, archived or deleted"
+NOT_AGAIN: Final = "no record comes again once its acceptance was answered"
+ONE_HOLDER: Final = "no two workers hold a record's lock"
+LIMITED: Final = "no record is delivered beyond its limit"
+GENUINE: Final = "a worker gets the log's records, with read_committed only committed ones"
+
+_EARLY_S: Final = 0.005
+"""Leaders count whole milliseconds, and read their disk after the clock."""
+_FINAL: Final = (AcknowledgeType.ACCEPT, AcknowledgeType.REJECT, AcknowledgeType.GAP)
+_BRANCH_OF: Final = {
+    AcknowledgeType.ACCEPT: "record accepted",
+    AcknowledgeType.RELEASE: "record released",
+    AcknowledgeType.REJECT: "record rejected",
+    AcknowledgeType.RENEW: "lock renewed",
+    AcknowledgeType.GAP: "marker acknowledged as a gap",
+}
+
+
+class Leader(NamedTuple):
+    """Who serves a partition: `replica` stands for one process of one broker."""
+
+    partition: int
+    replica: object
+    leader_epoch: int
+    state_epoch: int
+
+
+@dataclass
+class _Lock:
+    member_id: str
+    leader: Leader
+    delivery_count: int
+    ends_s: float
+    """0 once its holder has let go."""
+
+
+@dataclass
+class _Pass:
+    """One pass of the group over a partition; the next begins when its offset is altered.
+
+    `begin` is None until `latest` has been resolved. `settled` are the offsets that a holder has
+    called finished, `answered` those that it was told are stored, with the leader's epoch.
+    """
+
+    begin: int | None
+    is_judged: bool = True
+    stored_start: int = -1
+    deliveries: Counter[int] = field(default_factory=Counter)
+    locks: dict[int, dict[object, _Lock]] = field(default_factory=lambda: defaultdict(dict))
+    settled: set[int] = field(default_factory=set)
+    answered: dict[int, int] = field(default_factory=dict)
+
+
+@dataclass
+class _Partition:
+    """`passes` are by state epoch; `made` is (state epoch, time) of the last initialization."""
+
+    current: _Pass
+    passes: dict[int, _Pass] = field(default_factory=dict)
+    made: tuple[int, int] | None = None
+    alterations: set[int] = field(default_factory=set)
+    processed: set[int] = field(default_factory=set)
+    answered: set[int] = field(default_factory=set)
+    markers: set[int] = field(default_factory=set)
+    aborted: set[int] = field(default_factory=set)
+    undecided: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
+    """The offsets of each producer's open transaction."""
+
+
+class QueueChecker:
+    """Follows one share group with one topic."""
+
+    def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
+        self._cluster = cluster
+        self._findings = cluster.findings
+        self._workload = workload
+        self._partitions: dict[int, _Partition] = {}
+        self._count_at_first_delivery: int | None = None
+        self._coordinator_epochs: dict[str, int] = {}
+
+    @property
+    def answered_count(self) -> int:
+        """Of how many records a worker was told that they are finished."""
+        return sum(len(each.answered) for each in self._partitions.values())
+
+    def log(self, index: int) -> CommittedLog:
+        """What is committed to a partition of the queue."""
+        topic = self._cluster.metadata.image.topics[JOBS]
+        return self._cluster.partitions.log((topic.topic_id, index))
+
+    def indexes(self) -> list[int]:
+        """The partitions that the queue's topic has by now."""
+        return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
+
+    def what_is_unfinished(self) -> str:
+        """The partitions whose stored start is not their end."""
+        starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
+        return "; ".join(
+            f"{JOBS}-{index} is finished up to {start} of {self.log(index).end_offset}"
+            for index, start in starts.items()
+            if start < self.log(index).end_offset
+        )
+
+    def _partition(self, index: int) -> _Partition:
+        if index not in self._partitions:
+            is_whole = self._workload.start == "earliest" or self._is_added(index)
+            self._partitions[index] = _Partition(_Pass(0 if is_whole else None))
+        return self._partitions[index]
+
+    def _is_added(self, index: int) -> bool:
+        return self._count_at_first_delivery is not None and index >= self._count_at_first_delivery
+
+    def _pass(self, leader: Leader) -> _Pass:
+        """Nobody tells a leader of an alteration, so it may still be in an earlier one."""
+        partition = self._partition(leader.partition)
+        return partition.passes.get(leader.state_epoch, partition.current)
+
+    # -- what leaders do --------------------------------------------------------------------------
+
+    def delivered(self, leader: Leader, member_id: str, counts: Mapping[int, int]) -> None:
+        """A response is made with these offsets and delivery counts; it may never arrive."""
+        if self._count_at_first_delivery is None:
+            self._count_at_first_delivery = len(self.indexes())
+        if self._is_added(leader.partition):
+            self._findings.reach("added partition delivered")
+        now_s, current = self._cluster.loop.now, self._pass(leader)
+        if current.begin is None:
+            current.begin = min(counts)
+        for offset, count in counts.items():
+            lock = _Lock(member_id, leader, count, now_s + LOCK_S)
+            if current.is_judged:
+                self._judge_delivery(current, offset, lock)
+            current.deliveries[offset] += 1
+            current.locks[offset][leader.replica] = lock
+
+    def _judge_delivery(self, current: _Pass, offset: int, lock: _Lock) -> None:
+        findings, leader, count = self._findings, lock.leader, lock.delivery_count
+        told = f"{lock.member_id} gets {JOBS}-{leader.partition}@{offset}, delivery {count}"
+        # A deposed leader cannot know what its successor has been told.
+        if current.answered.get(offset, leader.leader_epoch + 1) <= leader.leader_epoch:
+            findings.violate(NOT_AGAIN, told)
+        findings.require(count <= self._workload.delivery_limit, LIMITED, told)
+        for before in current.locks[offset].values():
+            is_held = before.ends_s - _EARLY_S > self._cluster.loop.now
+            if before.leader == leader:
+                findings.require(not is_held, ONE_HOLDER, f"{told}; {before.member_id} has it")
+                sentence = f"{told} after {before.delivery_count}"
+                findings.require(count > before.delivery_count, LIMITED, sentence)
+                if before.ends_s:
+                    findings.reach("lock ended")
+            elif is_held:
+                findings.reach("held record delivered by the next leader")
+
+    def acknowledging(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
+        """A leader is about to apply acknowledgements. Only those of a record's holder count."""
+        partition, current = self._partition(leader.partition), self._pass(leader)
+        for offset, lock in self._locks_of(leader, member_id, types):
+            if types[offset] != AcknowledgeType.RENEW:
+                lock.ends_s = 0.0
+            if types[offset] in _FINAL:
+                current.settled.add(offset)
+                if offset not in partition.processed and offset not in partition.markers:
+                    self._findings.require(
+                        offset < self.log(leader.partition).deleted_end,
+                        NONE_SKIPPED,
+                        f"{member_id} finishes {JOBS}-{leader.partition}@{offset} unseen",
+                    )
+
+    def applied(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
+        """It has not refused them."""
+        for kind in sorted(set(types.values())):
+            self._findings.reach(_BRANCH_OF[AcknowledgeType(kind)])
+        for offset, lock in self._locks_of(leader, member_id, types):
+            if types[offset] == AcknowledgeType.RENEW and lock.ends_s:
+                lock.ends_s = self._cluster.loop.now + LOCK_S
+
+    def answered(self, leader: Leader, types: Mapping[int, int]) -> None:
+        """It tells the worker that they are stored."""
+        finished = [offset for offset, kind in types.items() if kind in _FINAL]
+        self._partition(leader.partition).answered.update(finished)
+        for offset in finished:
+            self._pass(leader).answered.setdefault(offset, leader.leader_epoch)
+
+    def session_ends(self, member_id: str) -> None:
+        """A leader is about to release what a member holds."""
+        for partition in self._partitions.values():
+            for each in (partition.current, *partition.passes.values()):
+                for lock in (lock for locks in each.locks.values() for lock in locks.values()):
+                    if lock.member_id == member_id and lock.ends_s > self._cluster.loop.now:
+                        lock.ends_s = 0.0
+                        self._findings.reach("lock freed with its session")
+
+    def _locks_of(
+        self, leader: Leader, member_id: str, offsets: Iterable[int]
+    ) -> list[tuple[int, _Lock]]:
+        locks = self._pass(leader).locks
+        found = ((offset, locks[offset].get(leader.replica)) for offset in offsets)
+        return [(offset, lock) for offset, lock in found if lock and lock.member_id == member_id]
+
+    # -- what clients do --------------------------------------------------------------------------
+
+    def processed(self, index: int, offset: int, value: bytes | None) -> None:
+        """An application has been given a record."""
+        partition, log = self._partition(index), self.log(index)
+        partition.processed.add(offset)
+        is_genuine = log.values.get(offset) == value
+        if self._workload.read_committed:
+            is_open = any(offset in offsets for offsets in partition.undecided.values())
+            is_genuine &= not is_open and offset not in partition.aborted
+        sentence = f"{JOBS}-{index}@{offset} is {value!r}"
+        self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, sentence)
+
+    def committed(self, accepted: Iterable[tuple[int, int]]) -> None:
+        """The SDK says that the acceptance of these (partition index, offset) is stored."""
+        self._findings.reach("SDK committed")
+        for index, offset in accepted:
+            sentence = f"the SDK has committed {JOBS}-{index}@{offset}, and no leader"
+            self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, sentence)
+
+    def altering(self, index: int, start_offset: int) -> None:
+        """The operator asks for this start; a request without an answer may act at any time."""
+        self._partition(index).alterations.add(start_offset)
+
+    # -- what the logs say ------------------------------------------------------------------------
+
+    def on_commit(self, name: str, batch: Batch) -> None:
+        """The high watermark has passed a batch."""
+        topic, _, index = name.rpartition("-")
+        header = batch.header
+        if topic == SHARE_GROUP_STATE_TOPIC:
+            epoch = header.partition_leader_epoch
+            if self._coordinator_epochs.get(name, epoch) != epoch:
+                self._findings.reach("share coordinator changed")
+            self._coordinator_epochs[name] = epoch
+            for key, value in coordinator_records(SHARE, batch):
+                self._stored(key.partition, value)
+        elif topic == JOBS and header.is_transactional:
+            partition = self._partition(int(index))
+            if header.is_control:
+                partition.markers.add(header.base_offset)
+                offsets = partition.undecided.pop(header.producer_id, ())
+                partition.aborted.update(() if is_commit_marker(batch) else offsets)
+            else:
+                written = range(header.base_offset, header.next_offset)
+                partition.undecided[header.producer_id] += written
+
+    def _stored(self, index: int, value: Any) -> None:
+        partition = self._partition(index)
+        is_snapshot = isinstance(value, ShareSnapshotValue)
+        ranges = [
+            (each.first_offset, each.last_offset, each.delivery_state, each.delivery_count)
+            for each in value.state_batches
+        ]
+        kind = f"snapshot of state epoch {value.state_epoch}" if is_snapshot else "update"
+        self._findings.tell(f"{JOBS}-{index}: {kind}, start {value.start_offset}, {ranges}")
+        if is_snapshot and partition.made == (value.state_epoch, value.create_timestamp):
+            self._findings.reach("state snapshot written")
+        elif is_snapshot:
+            self._initialized(partition, value)
+        current = partition.current
+        if current.begin is None and value.start_offset >= 0:
+            self._findings.reach("queue began at the end")
+            current.begin = value.start_offset
+        finished = [*range(max(current.stored_start, current.begin or 0), value.start_offset)]
+        for first, last, state, _ in ranges:
+            finished += range(first, last + 1) if state in FINISHED else ()
+        current.stored_start = value.start_offset
+        if finished and current.is_judged:
+            # Later: the same callback may have committed a marker, or deleted records.
+            loop = self._cluster.loop
+            loop.at(loop.now, self._judge_finished, index, current, finished)
+
+    def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
+        """Unless the operator has asked for it, the pass goes on: nothing is excused."""
+        partition.made = value.state_epoch, value.create_timestamp
+        if value.start_offset in partition.alterations:
+            self._findings.reach("offsets altered")
+            before = partition.passes.get(value.state_epoch)
+            # Twice in one group epoch, with a fetch of a non-member between: as in Kafka, nothing
+            # fences the leader's writes then.
+            is_judged = before is None or (before.is_judged and not before.deliveries)
+            partition.current = _Pass(value.start_offset, is_judged)
+        partition.passes[value.state_epoch] = partition.current
+
+    def _judge_finished(self, index: int, current: _Pass, offsets: list[int]) -> None:
+        aborted = self._partition(index).aborted if self._workload.read_committed else ()
+        for offset in offsets:
+            count = current.deliveries[offset]
+            if offset in current.settled:
+                continue
+            if count >= self._workload.delivery_limit:
+                self._findings.reach("record archived at its limit")
+            elif offset < self.log(index).deleted_end:
+                self._findings.reach("unfinished record deleted")
+            elif offset in aborted:
+                self._findings.reach("aborted record kept back")
+            else:
+                sentence = f"{JOBS}-{index}@{offset} is stored as finished after {count} deliveries"
+                self._findings.violate(NONE_SKIPPED, sentence)

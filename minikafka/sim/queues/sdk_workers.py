@@ -1,0 +1,106 @@
+"""Members of the share group that are the SDK's `ShareConsumer` and `ShareService`."""
+
+import asyncio
+from contextlib import suppress
+from typing import Any, Final
+
+from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.queues.parameters import GROUP, JOBS, LOCK_S
+from minikafka.sim.queues.stage import POISON, Stage
+from minikafka_client import Retry, ShareConsumer, ShareRecord, ShareService
+from minikafka_client.errors import ClientError
+
+_LOOK_EVERY_S: Final = 0.2
+
+
+class _Poisonous(Exception):
+    """A job has failed, as it always will."""
+
+
+async def run_consumer(stage: Stage, name: str, random: Random) -> None:
+    """One life of a worker that takes batches and commits each."""
+    if not _may_work(stage):
+        return
+    consumer: ShareConsumer = ShareConsumer(
+        stage.cluster.bootstrap,
+        JOBS,
+        acquire_mode="record_limit" if random() < 0.5 else "batch_optimized",
+        max_records=int(between(random, 2, 8 * stage.workload.batch_size)),
+        **_options(name),
+    )
+    with suppress(ClientError):  # It ends as a program would, and is started again.
+        async with consumer:
+            while _may_work(stage):
+                if records := await consumer.next_batch(1000 * _LOOK_EVERY_S):
+                    await _work_off(stage, consumer, records, random)
+
+
+async def _work_off(
+    stage: Stage, consumer: ShareConsumer, records: list[ShareRecord], random: Random
+) -> None:
+    accepted = []
+    for record in records:
+        stage.queue.processed(record.partition, record.offset, record.value)
+    await asyncio.sleep(_work_s(stage, random))
+    for record in records:
+        if (record.value or b"").startswith(POISON):
+            consumer.release(record)
+        else:
+            consumer.accept(record)
+            accepted.append((record.partition, record.offset))
+    with suppress(ClientError):  # They may come again.
+        await consumer.commit()
+        stage.queue.committed(accepted)
+
+
+async def run_service(stage: Stage, name: str, random: Random) -> None:
+    """One life of a service on the queue."""
+
+    async def handle(record: ShareRecord) -> None:
+        stage.queue.processed(record.partition, record.offset, record.value)
+        await asyncio.sleep(_work_s(stage, random))
+        if (record.value or b"").startswith(POISON):
+            raise _Poisonous
+
+    async def stop_in_time() -> None:
+        while True:
+            await asyncio.sleep(_LOOK_EVERY_S)
+            if not _may_work(stage):
+                service.stop()
+
+    if not _may_work(stage):
+        return
+    service: ShareService = ShareService(
+        handle,
+        stage.cluster.bootstrap,
+        JOBS,
+        concurrency=int(between(random, 1, 4) * stage.workload.batch_size),
+        retry=Retry(attempts=None, backoff_ms=20),
+        drain_timeout_ms=500,
+        stop_signals=(),
+        **_options(name),
+    )
+    stopping = stage.cluster.loop.create_task(stop_in_time())
+    with suppress(ClientError):
+        await service.run()
+    stopping.cancel()
+
+
+def _may_work(stage: Stage) -> bool:
+    return not (stage.is_over or stage.alterations)
+
+
+def _work_s(stage: Stage, random: Random) -> float:
+    """Some jobs outlast their lock."""
+    return 1.5 * LOCK_S if stage.chance(random, 0.05) else between(random, 0.002, 0.1)
+
+
+def _options(name: str) -> dict[str, Any]:
+    return {
+        "group": GROUP,
+        "client_id": name,
+        "request_timeout_ms": 700,
+        "connect_timeout_ms": 2_000,
+        "api_timeout_ms": 2_000,
+        "close_timeout_ms": 1_000,
+    }

@@ -1,0 +1,77 @@
+"""What the clients of a seed have in common, and the mishaps that befall them."""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from functools import partial
+from itertools import count
+from typing import Any, Final
+
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.queues.parameters import LOCK_S, WorkloadParameters
+from minikafka.sim.queues.queue_checker import QueueChecker
+from minikafka.sim.queues.task_checker import TaskChecker
+
+POISON: Final = b"poison"
+"""With this begins a job that always fails."""
+
+
+@dataclass
+class Stage:
+    """Once it `is_calm` nobody misbehaves or writes, and once it `is_over` all end. While there are
+    `alterations`, workers stay out of their group."""
+
+    cluster: SimCluster
+    workload: WorkloadParameters
+    queue: QueueChecker
+    tasks: TaskChecker
+    is_calm: bool = False
+    is_over: bool = False
+    alterations: int = 0
+
+    def chance(self, random: Random, share: float) -> bool:
+        """Whether to misbehave."""
+        return random() < share and not self.is_calm
+
+
+Life = Callable[[Stage, str, Random], Coroutine[Any, Any, None]]
+"""A client from its start to its end; it is given a name that no other has had."""
+
+
+async def keep_running(stage: Stage, machine_name: str, life: Life) -> None:
+    """Start a client again and again. It is killed, loses power, hangs, or has its connections
+    reset."""
+    cluster = stage.cluster
+    machine = cluster.loop.machine(machine_name)
+    random = cluster.loop.stream(f"mishaps {machine_name}").random
+    for number in count():
+        name = f"{machine_name}.{number}"
+        own = cluster.loop.stream(f"client {name}").random
+        task = machine.start(partial(life, stage, name, own))
+        while machine.process is not None and not machine.process.dead:
+            await asyncio.wait([task], timeout=0.01 + 2 * stage.workload.mishap_s * random())
+            if task.done():
+                break
+            if not stage.is_calm:
+                await _befall(cluster, machine_name, random)
+        machine.crash(power=False)  # if it has ended by itself
+        await asyncio.sleep(between(random, 0.02, 0.4))
+        if stage.is_over:
+            return
+
+
+async def _befall(cluster: SimCluster, name: str, random: Random) -> None:
+    machine, draw = cluster.loop.machine(name), random()
+    if draw < 0.4:
+        cluster.findings.tell(f"{name} dies")
+        machine.crash(power=draw < 0.15)
+    elif draw < 0.7:
+        cluster.findings.tell(f"{name} hangs")
+        machine.pause()
+        await asyncio.sleep(2 * LOCK_S * random() + 0.01)
+        machine.resume()
+    else:
+        cluster.findings.tell(f"{name} loses its connections")
+        for node in cluster.nodes.values():
+            cluster.loop.network.reset(name, node.machine.name)

@@ -1,0 +1,96 @@
+"""A member of the streams group. It runs no task, but takes and gives them up as a thread does."""
+
+import asyncio
+from contextlib import closing
+from itertools import count
+from typing import Any, Final
+
+from minikafka.coordinators.group.streams.records import ACTIVE, STANDBY
+from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    Subtopology,
+    TaskIds,
+    TopicInfo,
+    Topology,
+)
+from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.queues.parameters import APPLICATION, EVENTS, HEARTBEAT_S, JOBS, SESSION_S
+from minikafka.sim.queues.stage import Stage
+from minikafka.sim.queues.task_checker import STATEFUL, STATELESS, Task, tasks_of
+from minikafka.sim.transactions.client import Call, ProtocolClient, Route
+
+_JOIN, _LEAVE = 0, -1
+_COORDINATOR: Final = Route(CONSUMER_OFFSETS_TOPIC, APPLICATION)
+
+
+async def run_thread(process_id: str, stage: Stage, name: str, random: Random) -> None:
+    """One life of a thread. When it is fenced or has left, it joins under another member id."""
+    with closing(ProtocolClient(stage.cluster, name)) as client:
+        for number in count():
+            if stage.is_over:
+                return
+            member_id = f"{name}.{number}"
+            stage.tasks.joins(member_id, process_id)
+            try:
+                await _be_member(stage, client, member_id, process_id, random)
+            except KafkaError as error:
+                if not error.code.retriable:
+                    stage.cluster.findings.reach("thread fenced")
+            stage.tasks.runs(member_id, [])
+            await asyncio.sleep(HEARTBEAT_S)
+
+
+async def _be_member(
+    stage: Stage, client: ProtocolClient, member_id: str, process_id: str, random: Random
+) -> None:
+    """Raises KafkaError. Like Kafka's client, it repeats a heartbeat that has had no answer."""
+    joining = _heartbeat(member_id, _JOIN, [])
+    joining.process_id, joining.topology = process_id, _topology()
+    joining.rebalance_timeout_ms = int(1000 * SESSION_S)
+    response = await client.call_once(Call(_COORDINATOR, joining, 0))
+    running: list[Task] = []
+    given: list[Task] = []
+    while not stage.is_over and not stage.chance(random, 0.02):
+        if response.active_tasks is not None:
+            given = tasks_of(response.active_tasks, response.standby_tasks)
+        if not stage.chance(random, 0.4):  # Else it is still closing its tasks.
+            running = given
+        stage.tasks.runs(member_id, running)
+        await asyncio.sleep(HEARTBEAT_S * (0.5 + 0.5 * random()))
+        request = _heartbeat(member_id, response.member_epoch, running)
+        response = await client.call(Call(_COORDINATOR, request, 0))
+    stage.tasks.runs(member_id, [])
+    await client.call_once(Call(_COORDINATOR, _heartbeat(member_id, _LEAVE, []), 0))
+
+
+def _heartbeat(member_id: str, epoch: int, running: list[Task]) -> StreamsGroupHeartbeatRequest:
+    def listed(role: str) -> list[Any]:
+        return [
+            TaskIds(subtopology_id=task.subtopology_id, partitions=[task.partition])
+            for task in running
+            if task.role == role
+        ]
+
+    return StreamsGroupHeartbeatRequest(
+        group_id=APPLICATION,
+        member_id=member_id,
+        member_epoch=epoch,
+        active_tasks=listed(ACTIVE),
+        standby_tasks=listed(STANDBY),
+        warmup_tasks=[],
+    )
+
+
+def _topology() -> Topology:
+    """The source that may grow has no changelog, whose size would no longer fit."""
+    changelog = TopicInfo(name=f"{APPLICATION}-changelog", replication_factor=1)
+    return Topology(
+        subtopologies=[
+            Subtopology(
+                subtopology_id=STATEFUL, source_topics=[EVENTS], state_changelog_topics=[changelog]
+            ),
+            Subtopology(subtopology_id=STATELESS, source_topics=[JOBS]),
+        ]
+    )

@@ -1,0 +1,236 @@
+"""A member of the share group that speaks the protocol itself.
+
+It fetches in both modes and with any limits, keeps records, renews them, opens sessions anew,
+repeats old acknowledgements, and may go on fetching after it has left its group.
+"""
+
+import asyncio
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages import share_acknowledge, share_fetch
+from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka.records.batch import walk
+from minikafka.records.record import decode_records
+from minikafka.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.replication.share.acknowledgements import AcknowledgeType
+from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.queues.parameters import GROUP, HEARTBEAT_S, JOBS
+from minikafka.sim.queues.stage import POISON, Stage
+from minikafka.sim.transactions.client import Call, ProtocolClient, Route
+
+_JOIN, _LEAVE = 0, -1
+_VERSION: Final = 2
+_WORK_S: Final = 0.08
+
+Said = dict[int, dict[int, AcknowledgeType]]
+"""By partition index and offset."""
+
+
+@dataclass
+class _Session:
+    """`held` has the values by partition index and offset, None for a gap; `said` is the last."""
+
+    epoch: int = INITIAL_EPOCH
+    indexes: list[int] = field(default_factory=list)
+    held: dict[int, dict[int, bytes | None]] = field(default_factory=dict)
+    said: Said = field(default_factory=dict)
+
+
+async def run_worker(stage: Stage, name: str, random: Random) -> None:
+    """One life of a worker."""
+    with closing(ProtocolClient(stage.cluster, name)) as client:
+        await Worker(stage, name, random, client).run()
+
+
+class Worker:
+    """Owns its member epoch, and a session with each broker that it takes for a leader."""
+
+    def __init__(self, stage: Stage, name: str, random: Random, client: ProtocolClient) -> None:
+        self._stage = stage
+        self._name = name
+        self._random = random
+        self._client = client
+        self._topic_id = stage.cluster.metadata.image.topics[JOBS].topic_id
+        self._epoch = _JOIN
+        self._heartbeat_at_s = 0.0
+        self._assigned: list[int] = []
+        self._leaders: dict[int, int] = {}
+        self._sessions: dict[int, _Session] = {}
+
+    async def run(self) -> None:
+        """Work until the end of the seed."""
+        stage, fetches_outside = self._stage, self._random() < 0.3
+        while not stage.is_over:
+            await self._heartbeat()
+            if not stage.alterations or fetches_outside:
+                for broker_id, indexes in self._by_leader().items():
+                    await self._visit(broker_id, indexes)
+            await asyncio.sleep(0.001 + _WORK_S * self._random())
+
+    async def _heartbeat(self) -> None:
+        now_s, is_out = self._stage.cluster.loop.now, self._stage.alterations > 0
+        if now_s < self._heartbeat_at_s or (is_out and self._epoch == _JOIN):
+            return
+        self._heartbeat_at_s = now_s + HEARTBEAT_S / 2
+        request = ShareGroupHeartbeatRequest(
+            group_id=GROUP,
+            member_id=self._name,
+            member_epoch=_LEAVE if is_out else self._epoch,
+            subscribed_topic_names=[JOBS],
+        )
+        try:
+            response = await self._client.call_once(
+                Call(Route(CONSUMER_OFFSETS_TOPIC, GROUP), request, 1)
+            )
+        except KafkaError as error:
+            if not error.code.retriable:
+                self._epoch = _JOIN
+            return
+        self._epoch = max(_JOIN, response.member_epoch)
+        if not is_out:
+            topics = response.assignment.topic_partitions
+            self._assigned = [index for topic in topics for index in topic.partitions]
+
+    def _by_leader(self) -> dict[int, list[int]]:
+        """It stays with a leader until that one refuses, so deposed ones are asked too."""
+        found: dict[int, list[int]] = {
+            broker_id: [] for broker_id, each in self._sessions.items() if each.held or each.indexes
+        }
+        for index in self._assigned:
+            if self._leaders.get(index, -1) < 0:
+                self._leaders[index] = self._client.leader_of(Route(JOBS, index))
+            found.setdefault(self._leaders[index], []).append(index)
+        return found
+
+    async def _visit(self, broker_id: int, indexes: list[int]) -> None:
+        session = self._sessions.setdefault(broker_id, _Session())
+        if self._stage.chance(self._random, 0.03):
+            session.epoch = INITIAL_EPOCH
+        try:
+            if session.epoch == INITIAL_EPOCH:
+                session.indexes = []
+                await self._fetch(broker_id, session, indexes, {})
+            elif session.said and self._stage.chance(self._random, 0.1):
+                await self._acknowledge(broker_id, session, session.said)
+            elif session.held and self._random() < 0.4:
+                await self._acknowledge(broker_id, session, self._verdicts(session, may_renew=True))
+            else:
+                said = self._verdicts(session, may_renew=False)
+                await self._fetch(broker_id, session, indexes, said)
+        except KafkaError:
+            self._leaders.clear()
+            session.epoch = INITIAL_EPOCH
+            if not indexes:
+                del self._sessions[broker_id]
+
+    def _verdicts(self, session: _Session, *, may_renew: bool) -> Said:
+        """What it says of the records that it holds; those of which it says nothing it keeps."""
+        said: Said = {}
+        for index, held in list(session.held.items()):
+            keeps = self._stage.chance(self._random, 0.3)
+            for offset, value in sorted(held.items()):
+                if not keeps or self._random() < 0.5:
+                    said.setdefault(index, {})[offset] = self._verdict(held.pop(offset))
+                elif may_renew and value is not None:
+                    said.setdefault(index, {})[offset] = AcknowledgeType.RENEW
+            if not held:
+                del session.held[index]
+        if said and (not session.said or self._random() < 0.3):
+            session.said = said
+        return said
+
+    def _verdict(self, value: bytes | None) -> AcknowledgeType:
+        if value is None:
+            return AcknowledgeType.GAP
+        if value.startswith(POISON) or self._stage.chance(self._random, 0.15):
+            return AcknowledgeType.RELEASE
+        return AcknowledgeType.REJECT if self._random() < 0.05 else AcknowledgeType.ACCEPT
+
+    async def _fetch(
+        self, broker_id: int, session: _Session, indexes: list[int], said: Said
+    ) -> None:
+        random = self._random
+        named = [
+            share_fetch.FetchPartition(
+                partition_index=index,
+                acknowledgement_batches=self._batches(share_fetch, said.get(index, {})),
+            )
+            for index in sorted({*said, *(set(indexes) - set(session.indexes))})
+        ]
+        forgotten = sorted({*said, *session.indexes} - set(indexes))
+        request = share_fetch.ShareFetchRequest(
+            group_id=GROUP,
+            member_id=self._name,
+            share_session_epoch=session.epoch,
+            max_wait_ms=int(150 * random()),
+            min_bytes=1 if random() < 0.8 else 300,
+            max_bytes=1 if random() < 0.2 else 1 << 20,
+            max_records=int(between(random, 1, 8 * self._stage.workload.batch_size)),
+            batch_size=int(between(random, 1, 20)),
+            share_acquire_mode=int(random() * 2),
+            topics=[share_fetch.FetchTopic(topic_id=self._topic_id, partitions=named)],
+            forgotten_topics_data=[
+                share_fetch.ForgottenTopic(topic_id=self._topic_id, partitions=forgotten)
+            ],
+        )
+        response = await self._client.call_at(broker_id, Call(None, request, _VERSION))
+        session.epoch, session.indexes = session.epoch + 1, indexes
+        for data in (each for topic in response.responses for each in topic.partitions):
+            if data.error_code:
+                self._leaders.pop(data.partition_index, None)
+            elif data.acquired_records:
+                session.held.setdefault(data.partition_index, {}).update(self._process(data))
+
+    def _process(self, data: Any) -> dict[int, bytes | None]:
+        values = {
+            record.offset: record.value
+            for position, header in walk(data.records)
+            if not header.is_control
+            for record in decode_records(data.records[position : position + header.size_bytes])
+        }
+        acquired = {
+            offset: values.get(offset)
+            for each in data.acquired_records
+            for offset in range(each.first_offset, each.last_offset + 1)
+        }
+        if values and max(values) > max(acquired):
+            self._stage.cluster.findings.reach("part of a batch acquired")
+        for offset in sorted(acquired.keys() & values):
+            self._stage.queue.processed(data.partition_index, offset, values[offset])
+        return acquired
+
+    async def _acknowledge(self, broker_id: int, session: _Session, said: Said) -> None:
+        closes = self._stage.chance(self._random, 0.1)
+        named = [
+            share_acknowledge.AcknowledgePartition(
+                partition_index=index,
+                acknowledgement_batches=self._batches(share_acknowledge, types),
+            )
+            for index, types in said.items()
+        ]
+        request = share_acknowledge.ShareAcknowledgeRequest(
+            group_id=GROUP,
+            member_id=self._name,
+            share_session_epoch=FINAL_EPOCH if closes else session.epoch,
+            is_renew_ack=any(AcknowledgeType.RENEW in types.values() for types in said.values()),
+            topics=[share_acknowledge.AcknowledgeTopic(topic_id=self._topic_id, partitions=named)],
+        )
+        await self._client.call_at(broker_id, Call(None, request, _VERSION))
+        session.epoch = INITIAL_EPOCH if closes else session.epoch + 1
+
+    def _batches(self, messages: Any, types: dict[int, AcknowledgeType]) -> list[Any]:
+        """Neighbours in one batch, with one type if they have the same."""
+        batches: list[Any] = []
+        for offset, kind in sorted(types.items()):
+            if not batches or batches[-1].last_offset != offset - 1 or self._random() < 0.1:
+                batches.append(messages.AcknowledgementBatch(first_offset=offset))
+            batches[-1].last_offset = offset
+            batches[-1].acknowledge_types = [*batches[-1].acknowledge_types, int(kind)]
+        for batch in batches:
+            if len(set(batch.acknowledge_types)) == 1:
+                del batch.acknowledge_types[1:]
+        return batches

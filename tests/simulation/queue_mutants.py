@@ -1,0 +1,143 @@
+"""Planted bugs of share groups and streams groups, each with the guarantees that may catch it."""
+
+from dataclasses import replace as changed
+from functools import partial
+from typing import Any
+
+from simulation.mutant import Mutant, Plant
+from simulation.transaction_mutants import assign_what_others_own, replace, wrap
+
+from minikafka.coordinators.group.assignors import sticky
+from minikafka.coordinators.group.share import partition_states
+from minikafka.coordinators.group.streams import heartbeat
+from minikafka.coordinators.group.streams.group import StreamsGroup
+from minikafka.coordinators.share import records
+from minikafka.coordinators.share.coordinator_shard import ShareCoordinatorShard
+from minikafka.replication.share.log_batches import LogBatches
+from minikafka.replication.share.share_partition import SharePartition
+from minikafka.services.share.led_partition import LedSharePartition
+from minikafka.sim.cluster.cluster import AVAILABLE
+from minikafka.sim.queues.parameters import FAULTS
+from minikafka.sim.queues.queue_checker import GENUINE, LIMITED, NONE_SKIPPED, NOT_AGAIN, ONE_HOLDER
+from minikafka.sim.queues.scenario import run_queues
+from minikafka.sim.queues.task_checker import ONCE_IN_A_PROCESS, ONE_ACTIVE
+from minikafka_client.share.runtime import ShareRuntime
+
+
+def shift_the_limit(by: int) -> Plant:
+    @wrap(SharePartition, "_released")
+    def released(original: Any, partition: Any, config: Any, held: Any) -> Any:
+        limit = config.delivery_count_limit + by
+        return original(partition, config._replace(delivery_count_limit=limit), held)
+
+    return released
+
+
+@wrap(SharePartition, "expire_locks")
+def end_all_locks_with_the_first(original: Any, partition: Any, config: Any, now_ms: int) -> None:
+    original(partition, config, now_ms + config.record_lock_duration_ms)
+
+
+@wrap(SharePartition, "release_member")
+def release_everybody(original: Any, partition: Any, member_id: str, config: Any) -> None:
+    for each in partition.held():
+        original(partition, each.delivery.member_id, config)
+
+
+@wrap(SharePartition, "_require_held")
+def take_anybodys_word(original: Any, partition: Any, member_id: str, first: int, last: int) -> Any:
+    held = (each for each in partition.held() if each.first_offset <= first <= each.last_offset)
+    original(partition, next((each.delivery.member_id for each in held), member_id), first, last)
+
+
+@wrap(LedSharePartition, "acknowledge")
+def answer_before_the_write(
+    original: Any, led: Any, member_id: str, batches: Any, done: Any
+) -> None:
+    original(led, member_id, batches, lambda _: None)
+    done(None)
+
+
+@wrap(records, "updated")
+def forget_earlier_batches(original: Any, state: Any, update: Any) -> Any:
+    return original(changed(state, batches=()), update)
+
+
+@wrap(SharePartition, "__init__")
+def load_past_gaps(original: Any, partition: Any, start: int, written: int, stored: Any) -> None:
+    original(partition, min((each[0] for each in stored), default=start), written, stored)
+
+
+@wrap(partition_states, "awaited")
+def begin_added_partitions_by_config(original: Any, group: Any) -> Any:
+    epoch, offsets = original(group)
+    by_config = {topic_id: dict.fromkeys(each, -1) for topic_id, each in offsets.items()}
+    return partition_states.Initialization(epoch, by_config)
+
+
+@wrap(LedSharePartition, "_loaded")
+def begin_anew_at_each_load(original: Any, led: Any, result: Any) -> None:
+    if led._config().auto_offset_reset == "latest":
+        result.start_offset, result.state_batches = -1, []
+    original(led, result)
+
+
+@wrap(ShareCoordinatorShard, "first_needed_offset")
+def prune_everything(original: Any, shard: Any) -> Any:
+    return shard._next_offset
+
+
+@wrap(StreamsGroup, "claims")
+def claim_active_tasks_only(original: Any, group: Any, *what: Any) -> Any:
+    return original(group, *what)[1:]
+
+
+@wrap(sticky, "_assign_standbys")
+def assign_one_standby_less(original: Any, before: Any, after: Any, tasks: Any, count: int) -> None:
+    original(before, after, tasks, max(0, count - 1))
+
+
+async def _at_once(*_: object) -> None:
+    """Waits for nothing."""
+
+
+def mutant(plant: Plant, *symptoms: str, nodes: str = "1", faults: Any = FAULTS) -> Mutant:
+    return Mutant(plant, partial(run_queues, topology=nodes, faults=faults), symptoms)
+
+
+MUTANTS = {
+    "archived one delivery early": mutant(shift_the_limit(-1), NONE_SKIPPED, faults=()),
+    "delivered once too often": mutant(shift_the_limit(1), LIMITED, faults=()),
+    "all locks end with the first": mutant(end_all_locks_with_the_first, ONE_HOLDER, faults=()),
+    "a session's end releases everybody's records": mutant(
+        release_everybody, ONE_HOLDER, faults=()
+    ),
+    "stale acknowledgements accepted": mutant(
+        take_anybodys_word, ONE_HOLDER, NONE_SKIPPED, faults=()
+    ),
+    "locks never end": mutant(
+        replace(LedSharePartition, "_watch_locks"), AVAILABLE, faults=("cut client",)
+    ),
+    "answered before the write": mutant(
+        answer_before_the_write, NOT_AGAIN, nodes="3", faults=("kill", "isolate")
+    ),
+    "an update replaces the batches": mutant(forget_earlier_batches, NOT_AGAIN, faults=("kill",)),
+    "held records skipped by the next leader": mutant(
+        load_past_gaps, NONE_SKIPPED, faults=("kill",)
+    ),
+    "added partitions begin at their end": mutant(
+        begin_added_partitions_by_config, NONE_SKIPPED, faults=("grow input",)
+    ),
+    "latest applied at each load": mutant(begin_anew_at_each_load, NONE_SKIPPED, faults=("kill",)),
+    "snapshots pruned": mutant(prune_everything, AVAILABLE, faults=("clean stop",)),
+    "aborted records delivered": mutant(replace(LogBatches, "aborted", ()), GENUINE, faults=()),
+    "the SDK's commit does not wait": mutant(
+        lambda patch: patch.setattr(ShareRuntime, "commit", _at_once), NOT_AGAIN, faults=()
+    ),
+    "task assigned before it is revoked": mutant(assign_what_others_own, ONE_ACTIVE, faults=()),
+    "standby beside its active task": mutant(claim_active_tasks_only, ONCE_IN_A_PROCESS, faults=()),
+    "a standby too few": mutant(assign_one_standby_less, AVAILABLE, faults=()),
+    "tasks in a lost response not sent again": mutant(
+        replace(heartbeat, "_differ", False), AVAILABLE, faults=("pause", "packet loss")
+    ),
+}

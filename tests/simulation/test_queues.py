@@ -1,0 +1,42 @@
+"""A share of the seeds of queues and streams groups; docs/simulation.md says how to run more."""
+
+from functools import cache
+
+import pytest
+from simulation.other_processes import told_elsewhere
+
+from minikafka.sim.cluster.cluster import ClusterOutcome
+from minikafka.sim.queues.parameters import BRANCHES
+from minikafka.sim.queues.scenario import run_queues
+
+pytestmark = pytest.mark.usefixtures("quiet")
+
+SEEDS = [*(("1", seed) for seed in range(8)), *(("3", seed) for seed in (0, 16))]
+
+
+@cache
+def run(nodes: str, seed: int) -> ClusterOutcome:
+    outcome = run_queues(seed, topology=nodes)
+    again = f"python -m minikafka.sim --workload queues --nodes {nodes} --seed {seed} --story"
+    assert outcome.violations == [], again
+    return outcome
+
+
+@pytest.mark.parametrize(("nodes", "seed"), SEEDS)
+def test_the_guarantees_hold(nodes: str, seed: int) -> None:
+    assert run(nodes, seed).acknowledged > 0
+
+
+def test_every_situation_occurs() -> None:
+    """Any change of timing changes what a seed does, so this takes more seeds if it must."""
+    missing = set(BRANCHES)
+    for nodes, seed in [*SEEDS, *(("1", seed) for seed in range(8, 300))]:
+        missing -= run(nodes, seed).reached.keys()
+        if not missing:
+            break
+    assert missing == set()
+
+
+def test_a_seed_repeats_itself_in_another_process() -> None:
+    told = told_elsewhere(["--workload", "queues", "--nodes", "3", "--seed", "0"])
+    assert f"ok, digest {run('3', 0).digest:08x}" in told
