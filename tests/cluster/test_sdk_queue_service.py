@@ -69,6 +69,23 @@ async def test_without_a_dead_letter_topic_the_record_is_logged_and_rejected(
     assert service.health().state == "running"
 
 
+async def test_a_record_whose_task_is_cancelled_in_its_backoff_comes_again(
+    queue: QueueStage,
+) -> None:
+    await queue.fill(1)
+    counts = []
+
+    async def handle(job: ShareRecord[bytes, int]) -> None:
+        counts.append(job.delivery_count)
+        if job.delivery_count == 1 and (task := asyncio.current_task()):
+            asyncio.get_running_loop().call_soon(task.cancel)
+            raise OSError("not now")
+
+    queue.serve(handle, retry=Retry(backoff_ms=600_000, backoff_max_ms=600_000))
+    await queue.until_done()
+    assert counts == [1, 2]
+
+
 async def test_a_long_job_is_kept_and_no_other_is_taken_meanwhile(queue: QueueStage) -> None:
     await queue.fill(2, {"share.record.lock.duration.ms": 2000})
     entered, finish, calls = asyncio.Event(), asyncio.Event(), []

@@ -5,7 +5,9 @@ from http.client import HTTPConnection
 
 import pytest
 
+from minikafka.testing import connect
 from minikafka.testing.http_api import HttpApi
+from minikafka_client import ShareConsumer
 
 
 @pytest.fixture
@@ -24,6 +26,17 @@ def ask(one):
         yield ask
         api.shutdown()
         thread.join()
+
+
+def test_waiting_for_a_queue(one, ask, clients):
+    clients.writer().send(one.create_topic("t"))
+    with connect(ShareConsumer, one.bootstrap, "t", group="g", start="earliest") as worker:
+        (job,) = worker.next_batch()
+        status, body = ask("POST /wait_until_consumed", {"group": "g", "timeout": 0})
+        assert (status, "has not finished record 0 of t-0" in body["error"]) == (417, True)
+        worker.reject(job)
+        assert ask("POST /wait_until_consumed", {"group": "g"}) == (200, None)
+    assert ask("POST /group", {"group": "g"})[1]["committed"] == {"t-0": 1}
 
 
 def test_faults_time_and_snapshots(one, ask, clients):

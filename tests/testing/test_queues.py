@@ -201,6 +201,16 @@ def test_a_worker_that_is_kept_goes_on_where_the_reset_has_left_the_log(kafka, h
         assert (len(kafka.group("g").members), kafka.records("jobs")) == (1, [])
 
 
+def test_going_back_ends_the_locks_of_a_worker_that_is_kept(kafka, hire):
+    put(kafka, b"a")
+    worker = hire()
+    take(worker)
+    snapshot = kafka.snapshot()
+    for _ in range(3):
+        kafka.restore(snapshot, keep="worker")
+        assert take(worker).delivery_count == 1
+
+
 def test_errors_concern_partitions_and_leave_the_session_whole(kafka, hire):
     put(kafka, b"a")
     worker = hire(max_hold_ms=300_000)
