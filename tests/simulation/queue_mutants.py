@@ -34,8 +34,8 @@ def shift_the_limit(by: int) -> Plant:
 
 
 @wrap(SharePartition, "expire_locks")
-def end_all_locks_with_the_first(original: Any, partition: Any, config: Any, now_ms: int) -> None:
-    original(partition, config, now_ms + config.record_lock_duration_ms)
+def end_all_locks_with_the_first(original: Any, partition: Any, config: Any, now_ms: int) -> Any:
+    return original(partition, config, now_ms + config.record_lock_duration_ms)
 
 
 @wrap(SharePartition, "release_member")
