@@ -126,7 +126,7 @@ def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
     one.advance("30s")
     one.wait_until_consumed("g")
     assert texts(one, "queue") == [
-        "share group g: jobs-0 begins at offset 1, behind 1 records (share.auto.offset.reset)",
+        "share group g: jobs-0 begins at offset 1; records skipped: 1 (share.auto.offset.reset)",
         "share group g: jobs-0, offset 1: the lock of delivery 2 has ended",
         f"share group g: jobs-0, offset 1: given up after 2 deliveries ({LIMIT})",
     ]

@@ -43,7 +43,7 @@ _GIVEN_UP: Final = (
     "share group %s: %s, %s: given up after %d deliveries (share.delivery.count.limit)"
 )
 _SKIPS: Final = (
-    "share group %s: %s begins at offset %d, behind %d records (share.auto.offset.reset)"
+    "share group %s: %s begins at offset %d; records skipped: %d (share.auto.offset.reset)"
 )
 _RETRY_S: Final = 0.5
 _VERIFY_AFTER_S: Final = 5.0
