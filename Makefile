@@ -101,7 +101,7 @@ cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut of
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults pauses
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults cuts
 
-exactly-once: foreign  ## three transactional services while three nodes are killed in turn; ten minutes
+exactly-once: foreign  ## transactional services and a queue while three nodes are killed in turn; ten minutes
 	$(PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
 console: browser foreign  ## all scenes, the console on Apache Kafka and on a huge cluster, its pictures

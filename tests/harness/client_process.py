@@ -83,6 +83,12 @@ class ClientProcess:
         self.wait_until(lambda: bool(answered()))
         return answered()[0]
 
+    def finish(self) -> None:
+        """Have it leave its group and end in good order."""
+        self._command("leave")
+        self._ended()
+        assert self.process.returncode == 0, self.story()
+
     def die(self) -> None:
         """SIGKILL: nobody is told anything. Also how a test tidies up."""
         self.process.kill()

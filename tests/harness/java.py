@@ -30,7 +30,7 @@ _HOSTED = frozenset(
     for name in (
         *("broker-api-versions", "client-metrics", "cluster", "configs", "consumer-groups"),
         *("delete-records", "dump-log", "features", "get-offsets", "groups", "leader-election"),
-        "delegation-tokens",
+        *("delegation-tokens", "share-groups", "streams-groups"),
         *("log-dirs", "metadata-quorum", "reassign-partitions", "topics", "transactions"),
     )
 )

@@ -2,13 +2,26 @@
 
 import asyncio
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TypeVar
 from uuid import uuid4
 
 from harness.broker import RunningBroker
 from minikafka_client import Admin, Consumer, ConsumerRecord, NewTopic, Producer
 
+T = TypeVar("T")
+
 _END = b"end of the test's records"
+
+
+def ask_admin(bootstrap: str, question: Callable[[Admin], Awaitable[T]]) -> T:
+    """For a test that has no event loop."""
+
+    async def ask() -> T:
+        async with Admin(bootstrap) as admin:
+            return await question(admin)
+
+    return asyncio.run(ask())
 
 
 async def new_topic(

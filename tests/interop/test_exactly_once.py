@@ -1,7 +1,9 @@
-"""Three read-process-write services on three nodes, of which one after the other is killed.
+"""Read-process-write services and a queue on three nodes, of which one after the other is killed.
 
-confluent-kafka and franz-go copy the input, Kafka Streams counts its words. None of them is ever
-restarted, each must go on while a node is down, and their committed output must be exact.
+confluent-kafka and franz-go copy the input, Kafka Streams counts its words in a classic group and
+in a streams group, and workers of four clients take its lines as jobs. None of them is ever
+restarted, each must go on while a node is down, the committed output must be exact, and no job may
+be lost or come again once it is finished.
 MINIKAFKA_EXACTLY_ONCE_S sets the duration, ten minutes by default.
 """
 
@@ -9,7 +11,6 @@ import os
 import random
 import sys
 import time
-from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack
 from itertools import chain, cycle
@@ -18,9 +19,10 @@ from statistics import median
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness import apache, go
+from harness import go, queue_workers, word_count
 from harness.client_process import ClientProcess, python_command
 from harness.cluster import RunningCluster
+from harness.queue_workers import QueueWorker
 
 pytestmark = pytest.mark.kills
 
@@ -30,11 +32,16 @@ LINES_PER_S = 100
 WORDS = 50
 PATIENCE_S = 180
 COPIERS = ("confluent-kafka", "franz-go")
-STREAMS = "streams"
-WORD_COUNT = Path(__file__).parent / "members/streams/WordCount.java"
+COUNTERS = ("classic", "streams")
+QUEUE = "queue"
+INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SETTINGS = {
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
+    "share.coordinator.state.topic.num.partitions": "3",
+    # Both snapshots and updates are read after a kill, and old ones are pruned meanwhile.
+    "share.coordinator.snapshot.update.records.per.snapshot": "50",
+    "share.coordinator.state.topic.prune.interval.ms": "10000",
     # A node that returns soon leads again, so that every kill takes something away.
     "leader.imbalance.check.interval.seconds": "5",
 }
@@ -47,9 +54,10 @@ class Pipeline(ExitStack):
         super().__init__()
         self.cluster = cluster
         self.services: list[ClientProcess] = []
+        self.workers: list[QueueWorker] = []
         self.lines_count = 0
         self.input: list[list[str]] = [[] for _ in range(PARTITIONS)]
-        self.output = {name: [[] for _ in range(PARTITIONS)] for name in (*COPIERS, STREAMS)}
+        self.output = {name: [[] for _ in range(PARTITIONS)] for name in (*COPIERS, *COUNTERS)}
         for topic in ("input", *self.output):
             cluster.create_topic(topic, PARTITIONS)
         where = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
@@ -64,6 +72,13 @@ class Pipeline(ExitStack):
         settings |= {"bootstrap": self.cluster.bootstrap, "client": name}
         service = ClientProcess(program, settings | {"topic": "input", "output": name})
         self.services.append(self.enter_context(service))
+
+    def start_queue(self) -> None:
+        bootstrap = self.cluster.bootstrap
+        queue_workers.begin_at_earliest(bootstrap, QUEUE)
+        for library in queue_workers.LIBRARIES:
+            self.workers.append(self.enter_context(QueueWorker(library, bootstrap, QUEUE, "input")))
+        self.services += self.workers
 
     def write(self, count: int) -> None:
         """Lines of two words: one that is unique, and one that comes again and again."""
@@ -89,15 +104,25 @@ class Pipeline(ExitStack):
         end = time.monotonic() + duration_s
         self.run_until(lambda: time.monotonic() > end, lines_per_s)
 
-    def catch_up(self, more: int = LINES_PER_S) -> float:
-        """Until all have committed the input so far and `more` lines; the seconds that took."""
+    def catch_up(self, more: int = LINES_PER_S) -> dict[str, float]:
+        """Until all have committed the input so far and `more` lines; the seconds each took."""
         started, wanted = time.monotonic(), self.lines_count + more
-        self.run_until(lambda: min(self.processed().values()) >= wanted, more)
-        return time.monotonic() - started
+        taken_s: dict[str, float] = {}
+
+        def all_have() -> bool:
+            processed = self.processed()
+            for name, count in processed.items():
+                if count >= wanted:
+                    taken_s.setdefault(name, time.monotonic() - started)
+            return len(taken_s) == len(processed)
+
+        self.run_until(all_have, more)
+        return taken_s
 
     def processed(self) -> dict[str, int]:
         counts = {name: sum(map(len, values)) for name, values in self.output.items()}
-        return counts | {STREAMS: counts[STREAMS] // 2}
+        counts |= {name: counts[name] // 2 for name in COUNTERS}
+        return counts | {QUEUE: len(queue_workers.finished(self.workers))}
 
     def story(self) -> str:
         progress = f"{self.processed()} of {self.lines_count} lines"
@@ -106,21 +131,25 @@ class Pipeline(ExitStack):
     def assert_exact(self) -> None:
         for name in COPIERS:
             assert self.output[name] == [[line.upper() for line in each] for each in self.input]
-        counted: Counter[str] = Counter()
-        for word, count in map(str.split, chain(*self.output[STREAMS])):
-            counted[word] += 1
-            assert int(count) == counted[word], word
-        assert counted == Counter(word for line in chain(*self.input) for word in line.split())
+        for name in COUNTERS:
+            word_count.assert_counted(chain(*self.input), chain(*self.output[name]))
+        queue_workers.assert_worked_off(self.workers, chain(*self.input))
+        assert all(worker.answered for worker in self.workers), self.story()
+        assert queue_workers.backlog(self.cluster.bootstrap, QUEUE) == 0
 
 
 def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
-    streams = apache.command(str(WORD_COUNT), [], apache.TOOL_FLAGS, apache.streams_jars())
     pauses = random.Random(0)
     recoveries_s = []
     with RunningCluster(tmp_path, settings=SETTINGS) as cluster, Pipeline(cluster) as pipeline:
         pipeline.start("confluent-kafka", python_command("copier"))
         pipeline.start("franz-go", go.command("copier"))
-        pipeline.start(STREAMS, streams, state=str(tmp_path / "state"))
+        for protocol, threads in zip(COUNTERS, ("1", "2"), strict=True):
+            state = str(tmp_path / "state")
+            pipeline.start(
+                protocol, word_count.command(), state=state, protocol=protocol, threads=threads
+            )
+        pipeline.start_queue()
         pipeline.write(LINES_PER_S)
         pipeline.catch_up(more=0)
         nodes, end = cycle(cluster.nodes), time.monotonic() + DURATION_S
@@ -128,13 +157,17 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
             next(nodes).kill()
             recoveries_s.append(pipeline.catch_up())
             cluster.start()
-            cluster.wait_in_sync("input", "__consumer_offsets", "__transaction_state")
+            cluster.wait_in_sync("input", *INTERNAL)
             pipeline.run_for(pauses.uniform(2, 8))
         pipeline.catch_up(more=0)
         pipeline.run_for(5, lines_per_s=0)  # whatever comes now is a duplicate
         pipeline.assert_exact()
-    sys.stdout.write(
-        f"{pipeline.lines_count} lines, {len(recoveries_s)} kills; all had caught up after "
-        f"{median(recoveries_s):.1f} s in the median, {max(recoveries_s):.1f} s at most\n"
-        f"{pipeline.services[1].story()}\n"
-    )
+    report = [f"{pipeline.lines_count} lines, {len(recoveries_s)} kills"]
+    for name in pipeline.processed():
+        taken_s = [each[name] for each in recoveries_s]
+        report.append(
+            f"{name} had caught up after {median(taken_s):.1f} s in the median, "
+            f"{max(taken_s):.1f} s at most"
+        )
+    report += [pipeline.services[1].story(), queue_workers.summary(pipeline.workers)]
+    sys.stdout.write("\n".join(report) + "\n")

@@ -47,7 +47,9 @@ func main() {
 		key, value, _ := strings.Cut(argument, "=")
 		given[key] = value
 	}
-	roles := map[string]func(settings){"member": runMember, "producer": runProducer, "copier": runCopier}
+	roles := map[string]func(settings){
+		"member": runMember, "producer": runProducer, "copier": runCopier, "worker": runWorker,
+	}
 	roles[given["role"]](given)
 }
 

@@ -1,3 +1,4 @@
+import java.io.IOException;
 import java.util.List;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
@@ -7,10 +8,11 @@ import org.apache.kafka.streams.kstream.Materialized;
 
 /**
  * Kafka Streams counts the words of `topic` in a state store, exactly once, and writes "WORD COUNT"
- * to `output` for every one of them. Arguments are key=value: bootstrap, client, topic, output, state.
+ * to `output` for every one of them, until a line comes on standard input. Arguments are key=value:
+ * bootstrap, client, topic, output, state, protocol (of its group) and threads.
  */
 final class WordCount {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         Properties given = new Properties();
         for (String argument : arguments) {
             String[] pair = argument.split("=", 2);
@@ -20,6 +22,8 @@ final class WordCount {
         settings.put("bootstrap.servers", given.get("bootstrap"));
         settings.put("application.id", given.get("client"));
         settings.put("state.dir", given.get("state"));
+        settings.put("group.protocol", given.get("protocol"));
+        settings.put("num.stream.threads", given.get("threads"));
         settings.put("processing.guarantee", "exactly_once_v2");
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
@@ -41,5 +45,7 @@ final class WordCount {
             }
         });
         streams.start();
+        System.in.read();
+        streams.close();
     }
 }

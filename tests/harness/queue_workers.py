@@ -1,0 +1,127 @@
+"""Workers of a share group as processes, by four clients, and what must hold of their work.
+
+`tests/interop/members/go/worker.go` says what they do with a job.
+"""
+
+import json
+import time
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from harness import go, java_programs
+from harness.client_process import PATIENCE_S, ClientProcess, python_command
+from harness.peer import Peer
+from harness.sdk_topics import ask_admin
+from minikafka.protocol.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+)
+from minikafka_client import ResourceType
+
+LIBRARIES = ("java", "confluent-kafka", "franz-go", "minikafka")
+QUICK_GROUPS = {
+    "group.share.heartbeat.interval.ms": "200",
+    "group.share.min.heartbeat.interval.ms": "200",
+    "group.share.assignment.interval.ms": "0",
+    "share.coordinator.state.topic.num.partitions": "1",
+}
+"""Settings of a broker."""
+
+
+class Delivery(NamedTuple):
+    """A job as a worker got it. The worker did not have it yet at `since_ms`."""
+
+    job: str
+    delivery_count: int
+    verdict: str
+    since_ms: int
+
+
+class QueueWorker(ClientProcess):
+    """`answered` says when the broker confirmed that a job is finished, in ms since 1970."""
+
+    def __init__(self, library: str, bootstrap: str, group: str, topic: str) -> None:
+        self.deliveries: list[Delivery] = []
+        self.finished: set[str] = set()
+        self.answered: dict[str, int] = {}
+        self._unanswered: list[str] = []
+        if library == "java":
+            program = java_programs.command("Worker")
+        else:
+            program = go.command("worker") if library == "franz-go" else python_command("worker")
+        where = {"bootstrap": bootstrap, "group": group, "topic": topic}
+        super().__init__(program, where | {"library": library, "client": library})
+
+    def _heard(self, line: str) -> None:
+        event = json.loads(line)
+        if event["event"] == "record":
+            job = event["value"]
+            self.deliveries.append(Delivery(job, event["count"], event["verdict"], event["since"]))
+            if event["verdict"] != "release":
+                self.finished.add(job)
+                self._unanswered.append(job)
+            return
+        if event["event"] == "committed":
+            for job in self._unanswered:
+                self.answered.setdefault(job, event["at"])
+        else:
+            self.events.append(event)
+        self._unanswered.clear()
+
+
+def finished(workers: Iterable[QueueWorker]) -> set[str]:
+    """The jobs that one of them has accepted or rejected, whatever the broker has answered."""
+    return set().union(*(worker.finished for worker in workers))
+
+
+def assert_worked_off(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> None:
+    """No job is lost, and none came again after the broker had confirmed its end."""
+    assert finished(workers) == set(jobs)
+    for worker in workers:
+        for other in workers:
+            again = [
+                each
+                for each in other.deliveries
+                if worker.answered.get(each.job, each.since_ms) < each.since_ms
+            ]
+            assert not again, f"{worker.client_id} had finished what {other.client_id} got: {again}"
+
+
+def assert_undisturbed(workers: Sequence[QueueWorker], jobs: Sequence[str]) -> None:
+    """Each job came once, and once more if it was released; every verdict was confirmed."""
+    delivered = [(each.job, each.delivery_count) for one in workers for each in one.deliveries]
+    expected = [(job, 1) for job in jobs] + [(job, 2) for job in jobs if job.endswith("7")]
+    assert sorted(delivered) == sorted(expected)
+    assert sorted(job for worker in workers for job in worker.answered) == sorted(jobs)
+
+
+def summary(workers: Iterable[QueueWorker]) -> str:
+    return "\n".join(
+        f"{each.client_id}: {len(each.deliveries)} deliveries, {len(each.answered)} ends "
+        f"confirmed, {len(each.events)} commits refused"
+        for each in workers
+    )
+
+
+def begin_at_earliest(bootstrap: str, group: str) -> None:
+    """Returns when every broker knows: a leader that does not would skip what is there."""
+    key = "share.auto.offset.reset"
+    ask_admin(bootstrap, lambda a: a.alter_configs(ResourceType.GROUP, group, {key: "earliest"}))
+    resource = DescribeConfigsResource(
+        resource_type=ResourceType.GROUP, resource_name=group, configuration_keys=[key]
+    )
+    for address in bootstrap.split(","):
+        host, port = address.split(":")
+        with Peer(host, int(port), PATIENCE_S) as peer:
+            deadline = time.monotonic() + PATIENCE_S
+            request = DescribeConfigsRequest(resources=[resource])
+            while peer.call(request, 4).results[0].configs[0].value != "earliest":
+                assert time.monotonic() < deadline, f"{address} has not heard of it"
+                time.sleep(0.01)
+
+
+def backlog(bootstrap: str, group: str) -> int | None:
+    """The lag of a share group; None unless it has begun in all its partitions."""
+    offsets = ask_admin(bootstrap, lambda admin: admin.list_share_group_offsets(group))
+    lags = [each.lag for each in offsets.values() if each.lag is not None]
+    return sum(lags) if offsets and len(lags) == len(offsets) else None
