@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import NamedTuple
 
-from minikafka.operations.survey import Survey
+from minikafka.operations.errors import is_unsupported
+from minikafka.operations.roll_call import describe_with_fenced
+from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka_client import (
-    BrokerError,
     ClientError,
     ClusterDescription,
-    ErrorCode,
     QuorumDescription,
 )
 
@@ -36,13 +35,18 @@ class ClusterOverview(NamedTuple):
 
 async def list_brokers(survey: Survey) -> list[Broker]:
     """The brokers by id; before Kafka 4.0 only those that are up. ClientError if none answers."""
-    return _brokers(await _describe_cluster(survey))
+    return _brokers(await describe_with_fenced(survey.admin, timeout_ms=survey.timeout_ms))
 
 
 async def describe_brokers(survey: Survey, node_id: int) -> tuple[str, list[Broker]]:
     """The cluster's id and its brokers, as this one has them. ClientError if it does not answer."""
-    cluster = await _describe_cluster(survey, node_id)
+    cluster = await describe_with_fenced(survey.admin, node_id, survey.timeout_ms)
     return cluster.cluster_id, _brokers(cluster)
+
+
+async def describe_quorum(survey: Survey) -> QuorumDescription:
+    """As its leader sees it. Raises ClientError; Timeout without a majority."""
+    return await survey.answer(lambda ms: survey.admin.describe_quorum(timeout_ms=ms), CONTROLLER)
 
 
 async def cluster_overview(survey: Survey) -> ClusterOverview:
@@ -50,31 +54,17 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
 
     In the place of the controller, Metadata and DescribeCluster name any living broker (KIP-590).
     """
-    cluster = await _describe_cluster(survey)
+    cluster = await describe_with_fenced(survey.admin, timeout_ms=survey.timeout_ms)
     quorum, controller_id = None, None
     try:
-        quorum = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        quorum = await describe_quorum(survey)
         controller_id = quorum.leader_id
     except ClientError as error:
-        if _is_unsupported(error):  # with ZooKeeper the controller is the one that is named
+        if is_unsupported(error):  # with ZooKeeper the controller is the one that is named
             controller_id = cluster.controller_id
         else:
             survey.miss("quorum", error)
     return ClusterOverview(cluster.cluster_id, controller_id, _brokers(cluster), quorum)
-
-
-async def _describe_cluster(survey: Survey, node_id: int | None = None) -> ClusterDescription:
-    describe = partial(survey.admin.describe_cluster, node_id=node_id, timeout_ms=survey.timeout_ms)
-    try:
-        return await describe(include_fenced=True)
-    except BrokerError as error:
-        if not _is_unsupported(error):
-            raise
-    return await describe()
-
-
-def _is_unsupported(error: ClientError) -> bool:
-    return isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION
 
 
 def _brokers(cluster: ClusterDescription) -> list[Broker]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, NamedTuple
 
 from minikafka.operations.coordinators import OFFSETS_TOPIC, ask_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
@@ -17,6 +17,10 @@ from minikafka_client import (
     GroupListing,
     TopicPartition,
 )
+
+_EMPTY: Final = "Empty"
+_COMMITTING: Final = ("classic", "consumer")
+_TOGETHER: Final = 500
 
 
 class PartitionProgress(NamedTuple):
@@ -83,20 +87,49 @@ async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupL
 
 async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list[GroupLag]:
     """These groups, or all; one that is named and not there is a gap."""
-    types = {}
     if names is None:
-        types = {each.group_id: each.group_type for each in await list_groups(survey)}
+        return await lags_of_listed(survey, await list_groups(survey))
+    found = await survey.each(
+        names, "group {}".format, lambda name, ms: _look_at(survey, name, "", ms)
+    )
+    return await _lags(survey, found.values())
+
+
+async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list[GroupLag]:
+    """As `group_lags`. Where there are many, most have no members: those are asked together."""
+    groups = {each.group_id: each for each in listed}
+    found = await _look_at_empty(survey, groups)
 
     async def look(name: str, timeout_ms: float) -> _Seen | None:
         try:
-            return await _look_at(survey, name, types.get(name, ""), timeout_ms)
+            return await _look_at(survey, name, groups[name].group_type, timeout_ms)
         except BrokerError as error:
-            if name in types and error.code is ErrorCode.GROUP_ID_NOT_FOUND:
+            if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
                 return None  # deleted since it was listed
             raise
 
-    answers = await survey.each(types if names is None else names, "group {}".format, look)
-    groups = [seen for seen in answers.values() if seen is not None]
+    others = [name for name in groups if name not in found]
+    answers = found | await survey.each(others, "group {}".format, look)
+    return await _lags(survey, [seen for name in groups if (seen := answers.get(name))])
+
+
+async def _look_at_empty(survey: Survey, groups: Mapping[str, GroupListing]) -> dict[str, _Seen]:
+    """A group that is left out here is asked by itself, which tells the reason."""
+    names = [n for n, g in groups.items() if g.state == _EMPTY and g.group_type in _COMMITTING]
+
+    async def ask(first: int, timeout_ms: float) -> dict[str, dict[TopicPartition, int]]:
+        some = names[first : first + _TOGETHER]
+        return await survey.admin.list_offsets_of_groups(some, timeout_ms=timeout_ms)
+
+    found = {}
+    for offsets in (await survey.aside().each(range(0, len(names), _TOGETHER), str, ask)).values():
+        for name, committed in offsets.items():
+            group = GroupDescription(name, _EMPTY, groups[name].protocol_type, "", [])
+            found[name] = _Seen(group, groups[name].group_type, None, committed, {})
+    return found
+
+
+async def _lags(survey: Survey, groups: Collection[_Seen]) -> list[GroupLag]:
     places = {place for seen in groups for place in (*seen.offsets, *seen.owners)}
     ends = await _end_offsets(survey, places)
     return [

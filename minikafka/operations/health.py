@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from minikafka.operations.cluster import ClusterOverview, cluster_overview
 from minikafka.operations.sizes import log_dirs
-from minikafka.operations.survey import Survey
+from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_states
 from minikafka_client import (
     PartitionInfo,
@@ -114,7 +114,7 @@ def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
 async def _moves(survey: Survey) -> Mapping[TopicPartition, Reassignment]:
     admin = survey.admin
     moves = await survey.ask(
-        "reassignments", lambda ms: admin.list_partition_reassignments(timeout_ms=ms)
+        "reassignments", lambda ms: admin.list_partition_reassignments(timeout_ms=ms), CONTROLLER
     )
     return moves or {}
 

@@ -41,8 +41,7 @@ def place_replicas(
         layout.shrink(place, spread=balance)
     for place in partitions:
         layout.grow(place)
-    if balance:
-        layout.balance_replicas()
+    layout.balance_replicas(may_copy=balance)
     replicas = layout.replicas
     changed = [p for p, was in partitions.items() if balance or replicas[p] != list(was.replicas)]
     layout.balance_leaders(changed)
@@ -100,8 +99,11 @@ class _Layout:
             replicas.append(chosen)
             self._counts[chosen] += 1
 
-    def balance_replicas(self) -> None:
-        """Move single replicas from the fullest broker to the emptiest that can take one."""
+    def balance_replicas(self, *, may_copy: bool) -> None:
+        """Move single replicas from the fullest broker to the emptiest that can take one.
+
+        Without `may_copy` it only chooses anew where replicas are added, and which are dropped.
+        """
         sizes = Counter(place.topic for place in self.replicas)
 
         def turn(place: TopicPartition, broker: int) -> tuple[bool, float]:
@@ -124,7 +126,7 @@ class _Layout:
             if self._counts[source] - self._counts[target] > 1 and (source, target) not in barred
         ]:
             source, target = max(pairs, key=lambda p: self._counts[p[0]] - self._counts[p[1]])
-            place = self._take_movable(held[source], source, target)
+            place = self._take_movable(held[source], source, target, may_copy=may_copy)
             if place is None:
                 barred.add((source, target))
                 continue
@@ -150,14 +152,16 @@ class _Layout:
                     is_changing = True
 
     def _take_movable(
-        self, held: deque[TopicPartition], source: int, target: int
+        self, held: deque[TopicPartition], source: int, target: int, *, may_copy: bool
     ) -> TopicPartition | None:
         """Take out the first partition that can go to `target` without losing a rack."""
         for _ in range(len(held)):
             place = held.popleft()
-            replicas = self.replicas[place]
+            replicas, was = self.replicas[place], self._partitions[place]
+            is_allowed = may_copy or source not in was.replicas or target in was.in_sync
             moved = [target if broker == source else broker for broker in replicas]
-            if target not in replicas and self._rack_count(moved) >= self._rack_count(replicas):
+            keeps_racks = self._rack_count(moved) >= self._rack_count(replicas)
+            if is_allowed and target not in replicas and keeps_racks:
                 return place
             held.append(place)
         return None

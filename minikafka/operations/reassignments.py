@@ -11,7 +11,7 @@ from minikafka.operations.cluster import Broker, list_brokers
 from minikafka.operations.errors import OperationError
 from minikafka.operations.placement import Placed, place_replicas
 from minikafka.operations.sizes import log_dirs
-from minikafka.operations.survey import Survey
+from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
 from minikafka_client import PartitionInfo, Reassignment, TopicPartition
 
@@ -67,7 +67,8 @@ async def look_at_replicas(survey: Survey) -> Replicas:
 
 async def list_moves(survey: Survey) -> dict[TopicPartition, Move]:
     """The moves under way. Raises ClientError."""
-    found = await survey.admin.list_partition_reassignments(timeout_ms=survey.timeout_ms)
+    listing = survey.admin.list_partition_reassignments
+    found = await survey.answer(lambda ms: listing(timeout_ms=ms), CONTROLLER)
     return {place: _as_move(place, each) for place, each in sorted(found.items())}
 
 
@@ -212,7 +213,7 @@ async def await_moves(
         obstacles = await _obstacles(survey, left)
         if len(obstacles) < len(left):
             advanced_at = loop.time()
-        elif loop.time() - advanced_at >= survey.timeout_ms / 1000:
+        elif loop.time() - advanced_at >= survey.timeout_s:
             for place, obstacle in obstacles.items():
                 survey.miss(partition_name(place), f"its move waits: {obstacle}")
             return left

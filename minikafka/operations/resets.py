@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import NamedTuple
 
 from minikafka.operations.errors import NoOffsetsError, OperationError
@@ -32,9 +33,13 @@ class ToOffset(NamedTuple):
 
 
 class ShiftBy(NamedTuple):
-    """Forwards, or back if negative. By 0, a partition without an offset goes to its end."""
+    """Forwards, or back if negative."""
 
     distance: int
+
+
+class ToCurrent(NamedTuple):
+    """To what is stored; a partition without an offset goes to its end."""
 
 
 class ToOffsets(NamedTuple):
@@ -43,7 +48,7 @@ class ToOffsets(NamedTuple):
     offsets: Offsets
 
 
-ResetTarget = ToTime | ToOffset | ShiftBy | ToOffsets
+ResetTarget = ToTime | ToOffset | ShiftBy | ToCurrent | ToOffsets
 
 
 class OffsetChange(NamedTuple):
@@ -76,13 +81,13 @@ async def plan_reset(
     `is_share_group` says what a group becomes that is not there yet.
     Raises OperationError, and ClientError if the group's coordinator does not answer.
     """
-    group = await find_group(survey.admin, group_id, survey.timeout_ms)
+    group = await survey.answer(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
             raise OperationError(f"{group_id} is no share group")
         is_share_group = group.protocol_type == SHARE
-        stored = await stored_offsets(survey.admin, group, survey.timeout_ms)
+        stored = await survey.answer(partial(stored_offsets, survey.admin, group))
     if isinstance(target, ToOffsets):
         wanted = [p for p in (target.offsets if places is None else places) if p in target.offsets]
         if not wanted:
@@ -115,16 +120,18 @@ async def _still_there(survey: Survey, places: list[TopicPartition]) -> list[Top
 
 
 def _aim(
-    target: ToOffset | ShiftBy | ToOffsets, place: TopicPartition, stored: int | None
+    target: ToOffset | ShiftBy | ToCurrent | ToOffsets, place: TopicPartition, stored: int | None
 ) -> int | None:
     """None stands for the end of the log."""
     if isinstance(target, ToOffset):
         return target.offset
     if isinstance(target, ToOffsets):
         return target.offsets[place]
-    if stored is None and target.distance:
+    if isinstance(target, ToCurrent):
+        return stored
+    if stored is None:
         raise OperationError(f"{partition_name(place)}: no stored offset to shift")
-    return None if stored is None else stored + target.distance
+    return stored + target.distance
 
 
 async def _within_logs(

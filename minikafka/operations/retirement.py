@@ -30,7 +30,7 @@ def plan_retirement(
         if factor > len(staying) and not allow_fewer_replicas:
             raise OperationError(
                 f"{partition_name(place)} has {factor} replicas, and {len(staying)} brokers would "
-                "be left: add a broker, or allow fewer replicas"
+                "be left: add a broker, or give --allow-fewer-replicas"
             )
     factors = {place: min(factor, len(staying)) for place, factor in factors.items()}
     return plan_moves(survey, now, factors, staying, balance=False)

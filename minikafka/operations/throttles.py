@@ -5,17 +5,19 @@ A throttle that is left behind slows down a follower that must catch up months l
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
+from functools import partial
 from typing import Final
 
 from minikafka.operations.cluster import list_brokers
 from minikafka.operations.reassignments import Move, list_moves
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics
-from minikafka_client import ResourceType, TopicPartition
+from minikafka_client import ConfigSource, ResourceType, TopicPartition
 
 _LEADERS: Final = "leader.replication.throttled.replicas"
 _FOLLOWERS: Final = "follower.replication.throttled.replicas"
+THROTTLE_KEYS: Final = (_LEADERS, _FOLLOWERS)
 _RATES: Final = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 _ALL: Final = "*"
 
@@ -40,38 +42,74 @@ async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int
             await admin.alter_configs(ResourceType.BROKER, broker.node_id, rates)
 
 
-async def remove_throttles(survey: Survey, throttled: Collection[Move] = ()) -> None:
-    """Free the replicas that move no longer, and when none is left throttled, the brokers.
+async def remove_throttles(
+    survey: Survey,
+    places: Collection[TopicPartition] | None = None,
+    throttled: Collection[Move] = (),
+) -> list[str]:
+    """Free these partitions (None: all) unless they move, and with the last of all the brokers.
 
     `throttled` are moves whose throttle is so new that not every broker may know of it. A topic
-    that is throttled as a whole (`*`) is so by its owner's will, and stays. Raises ClientError.
+    that is throttled as a whole (`*`) is so by its owner's will, and stays. Returns a sentence for
+    each rate that outlasts its moves. Raises ClientError.
     """
-    admin = survey.admin
-    topics = await survey.each(
-        await describe_topics(survey), "configs of {}".format, lambda t, ms: _read(survey, t, ms)
-    )
+    topics = await _read_all(survey, None if places is None else {p.topic for p in places})
     for topic, lists in _throttled(throttled).items():
         for key, pairs in topics.get(topic, {}).items():
             pairs |= set() if _ALL in pairs else lists[key]
     moving = await list_moves(survey)
+
+    def stays(topic: str, pair: str) -> bool:
+        place = _place(topic, pair)
+        return place is None or place in moving or (places is not None and place not in places)
+
     kept = {
-        topic: {key: _still_needed(topic, pairs, moving) for key, pairs in lists.items()}
+        topic: {key: {p for p in pairs if stays(topic, p)} for key, pairs in lists.items()}
         for topic, lists in topics.items()
     }
     freed = [topic for topic in topics if kept[topic] != topics[topic]]
 
-    async def free_topic(topic: str, timeout_ms: float) -> None:
+    async def free(topic: str, timeout_ms: float) -> None:
         changes = {key: _text(pairs) for key, pairs in kept[topic].items()}
-        await admin.alter_configs(ResourceType.TOPIC, topic, changes, timeout_ms=timeout_ms)
+        await survey.admin.alter_configs(ResourceType.TOPIC, topic, changes, timeout_ms=timeout_ms)
 
-    async def free_broker(broker_id: int, timeout_ms: float) -> None:
-        changes = dict.fromkeys(_RATES)
-        await admin.alter_configs(ResourceType.BROKER, broker_id, changes, timeout_ms=timeout_ms)
+    await survey.each(freed, "the throttle of {}".format, free)
+    was_throttled = bool(freed or throttled)
+    if places is not None:
+        if not was_throttled:
+            return []
+        kept = await _read_all(survey, None) | kept
+    if left := sorted(topic for topic, lists in kept.items() if any(lists.values())):
+        is_told = was_throttled and not moving
+        return [f"The brokers keep their rate: {left[0]} is still throttled."] if is_told else []
+    return await _remove_rates(survey, are_set=was_throttled)
 
-    await survey.each(freed, "the throttle of {}".format, free_topic)
-    if freed and not any(pairs for lists in kept.values() for pairs in lists.values()):
-        living = [broker.node_id for broker in await list_brokers(survey) if not broker.is_fenced]
-        await survey.each_broker(living, free_broker)
+
+async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
+    """Unless they `are_set`, each broker is asked: a topic may have been deleted while it moved."""
+    admin = survey.admin
+
+    async def free(broker_id: int, timeout_ms: float) -> None:
+        broker = (ResourceType.BROKER, broker_id)
+        if not are_set:
+            rates = await admin.describe_configs(*broker, keys=_RATES, timeout_ms=timeout_ms)
+            if all(e.source is not ConfigSource.DYNAMIC_BROKER_CONFIG for e in rates.values()):
+                return
+        await admin.alter_configs(*broker, dict.fromkeys(_RATES), timeout_ms=timeout_ms)
+
+    brokers = await list_brokers(survey)
+    await survey.each_broker([each.node_id for each in brokers if not each.is_fenced], free)
+    return [
+        f"Broker {each.node_id} is down: if it has a rate, remove the throttles again later."
+        for each in brokers
+        if each.is_fenced and are_set
+    ]
+
+
+def throttled_partitions(topic: str, configs: Mapping[str, str]) -> set[TopicPartition]:
+    """Those that a topic's configs name one by one."""
+    pairs = (pair for key in THROTTLE_KEYS for pair in _pairs(configs.get(key)))
+    return {place for pair in pairs if (place := _place(topic, pair)) is not None}
 
 
 def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
@@ -84,21 +122,26 @@ def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
     return topics
 
 
-def _still_needed(topic: str, pairs: set[str], moving: Collection[TopicPartition]) -> set[str]:
-    def is_moving(partition: str) -> bool:
-        return partition.isdecimal() and TopicPartition(topic, int(partition)) in moving
+def _place(topic: str, pair: str) -> TopicPartition | None:
+    """None for `*`."""
+    partition = pair.partition(":")[0]
+    return TopicPartition(topic, int(partition)) if partition.isdecimal() else None
 
-    return {pair for pair in pairs if pair == _ALL or is_moving(pair.partition(":")[0])}
+
+async def _read_all(survey: Survey, names: Iterable[str] | None) -> dict[str, _Lists]:
+    topics = await describe_topics(survey, names, if_exists=True)
+    return await survey.each(topics, "configs of {}".format, partial(_read, survey))
 
 
 async def _read(survey: Survey, topic: str, timeout_ms: float) -> _Lists:
     configs = await survey.admin.describe_configs(
-        ResourceType.TOPIC, topic, keys=[_LEADERS, _FOLLOWERS], timeout_ms=timeout_ms
+        ResourceType.TOPIC, topic, keys=THROTTLE_KEYS, timeout_ms=timeout_ms
     )
-    return {
-        key: {pair.strip() for pair in (configs[key].value or "").split(",")} - {""}
-        for key in (_LEADERS, _FOLLOWERS)
-    }
+    return {key: _pairs(configs[key].value) for key in THROTTLE_KEYS}
+
+
+def _pairs(text: str | None) -> set[str]:
+    return {pair.strip() for pair in (text or "").split(",")} - {""}
 
 
 def _text(pairs: set[str]) -> str | None:

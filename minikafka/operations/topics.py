@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 
 from minikafka.operations.survey import Survey
 from minikafka_client import (
@@ -83,17 +85,25 @@ async def offsets_at(
     """The offsets for a time, or for EARLIEST, LATEST or MAX_TIMESTAMP, as far as they are told."""
     try:
         leaders = await leaders_of(survey, places)
-        answers = await survey.admin.try_list_offsets(
-            dict.fromkeys(leaders, timestamp_ms),
-            read_committed=read_committed,
-            timeout_ms=survey.timeout_ms,
-        )
     except ClientError as error:
         survey.miss("offsets", error)
         return {}
+    shares: dict[int, dict[TopicPartition, int]] = {}
+    for place, leader in leaders.items():
+        shares.setdefault(leader, {})[place] = timestamp_ms
+    answers: dict[TopicPartition, FoundOffset | ClientError] = {}
+
+    async def ask(leader: int) -> None:
+        call = partial(survey.admin.try_list_offsets, shares[leader], read_committed=read_committed)
+        try:
+            answers.update(await survey.answer(lambda ms: call(timeout_ms=ms), leader))
+        except ClientError as error:
+            answers.update(dict.fromkeys(shares[leader], error))
+
+    await asyncio.gather(*map(ask, shares))
     found = {}
-    for place, answer in answers.items():
-        if isinstance(answer, ClientError):
+    for place in leaders:
+        if isinstance(answer := answers[place], ClientError):
             survey.miss(partition_name(place), answer)
             survey.note_silence(leaders[place], answer)
         else:

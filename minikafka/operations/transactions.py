@@ -69,10 +69,12 @@ async def find_hanging(
     While a coordinator is missing, an open transaction may be one of its own, which must not be
     aborted: then each suspect is a gap.
     """
+    leaders = await leaders_of(survey, places)
     producers = await survey.each(
-        await leaders_of(survey, places),
+        leaders,
         partition_name,
         lambda place, ms: survey.admin.describe_producers(place, timeout_ms=ms),
+        leaders.get,
     )
     suspects = [
         (place, producer)

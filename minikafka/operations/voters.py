@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 from uuid import UUID
 
+from minikafka.operations.cluster import describe_quorum
 from minikafka.operations.errors import OperationError
 from minikafka.operations.health import lagging_voters
 from minikafka.operations.survey import Survey
@@ -27,7 +28,7 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
 
     async def is_following() -> bool:
         nonlocal quorum
-        quorum = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        quorum = await describe_quorum(survey)
         return _newest(quorum.observers, node_id) is not None
 
     await survey.until(is_following)
@@ -38,7 +39,7 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
             "cluster's id and controller.quorum.bootstrap.servers"
         )
     await survey.admin.add_raft_voter(
-        node_id, observer.directory_id, listeners, timeout_ms=3 * survey.timeout_ms
+        node_id, observer.directory_id, listeners, timeout_ms=3000 * survey.timeout_s
     )
     return observer.directory_id
 
@@ -60,7 +61,7 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
 
     async def has_majority() -> bool:
         # Only who fetches after this look began is alive; one that has just died looks well.
-        now = await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        now = await describe_quorum(survey)
         began_ms = max(each.last_fetch_ms for each in quorum.voters)
         alive = {each.replica_id for each in now.voters if each.last_fetch_ms >= began_ms}
         well = (alive | {now.leader_id}) - set(lagging_voters(now))
@@ -76,8 +77,7 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
 
 
 async def _dynamic_quorum(survey: Survey) -> QuorumDescription:
-    admin = survey.admin
-    quorum = await admin.describe_quorum(timeout_ms=survey.timeout_ms)
+    quorum = await describe_quorum(survey)
     if all(voter.directory_id == UUID(int=0) for voter in quorum.voters):
         raise OperationError(
             f"the voters are fixed by controller.quorum.voters until the feature {_KRAFT_VERSION} "

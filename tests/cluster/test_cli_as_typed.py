@@ -90,3 +90,11 @@ def test_a_time_ago(me: Commands) -> None:
     assert (
         me.json("topics", "delete-records", "typed-ago", "--before", "-1d")[0]["startOffset"] == 1
     )
+
+
+def test_without_an_offset_nothing_is_shifted(me: Commands) -> None:
+    me.run("topics", "create", "typed-shift", "-p", 1)
+    me.run("produce", "typed-shift", stdin=b"a\n")
+    reset = ("groups", "reset-offsets", "typed-shifting", "--topic", "typed-shift")
+    assert "no stored offset" in me.run(*reset, "--shift-by", 0, "--execute", code=1).err
+    assert me.json(*reset, "--to-current")["offsets"][0]["after"] == 1

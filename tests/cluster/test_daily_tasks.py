@@ -245,7 +245,21 @@ def move_replicas_and_change_their_number(me: Operator) -> None:
     assert me.replicas("bulk") == [[1], [1], [1]]
     assert not [key for key in me.configs("topic", "bulk") if "throttled" in key]
 
-    me.json(*from_file, "--execute", "--throttle", "1G")
+    by_hand = "leader.replication.throttled.replicas"
+    me.run("configs", "alter", "topic", "payments", "--set", f"{by_hand}=0:1")
+    me.settled()
+    me.run("partitions", "reassign", "bulk", "-r", 1, "--execute")
+    me.run("partitions", "cancel", "bulk")
+    assert by_hand in me.configs("topic", "payments"), "it is none of these commands' business"
+    me.run("partitions", "reassign", "payments", "-r", 3, "--execute")
+    assert by_hand not in me.configs("topic", "payments"), "as a run that was interrupted leaves it"
+    me.run("configs", "alter", "broker", 1, "--set", "leader.replication.throttled.rate=1")
+    me.settled()
+    me.run("partitions", "moves", "--wait")
+    assert not [key for key in me.configs("broker", 1) if "throttled" in key], "its topic is gone"
+
+    shown = me.answering("", *from_file, "--execute", "--throttle", "1G").err
+    assert "\r2 of 2 partitions moved, 0 B to go" in shown
     assert sorted(me.replicas("bulk")) == [[1], [2], [3]]
     for resource in (("topic", "bulk"), ("broker", 1), ("broker", 2), ("broker", 3)):
         assert not [key for key in me.configs(*resource) if "throttled" in key]

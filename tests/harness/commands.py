@@ -14,7 +14,7 @@ from harness.broker import PROJECT
 from minikafka.cli.main import main
 
 PATIENT = ("-X", "default.api.timeout.ms=60000")
-"""On an overloaded machine a healthy broker may take longer than the commands wait by default."""
+"""On an overloaded machine one healthy broker may be so much slower that it counts as down."""
 
 
 class Done(NamedTuple):

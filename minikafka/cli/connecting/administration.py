@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Any
 
-from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
+from minikafka.cli.connecting.client_configs import (
+    ADMIN,
+    Arguments,
+    admin_arguments,
+    configured_arguments,
+)
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.cli.text import some_of
 from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
-from minikafka.operations.survey import DEFAULT_TIMEOUT_S
+from minikafka.operations.roll_call import RollCall
 from minikafka_client import Admin
 
 Action = Callable[[Admin, Namespace], Awaitable[int]]
@@ -37,7 +41,7 @@ def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
 
     async def work() -> int:
         async with connected(Admin(bootstrap, **arguments), bootstrap) as admin:
-            survey = Survey(admin, patience_s(arguments))
+            survey = new_survey(admin, bootstrap, arguments)
             try:
                 await actions[options.action](survey, options)
             except (OperationError, ToolError) as error:
@@ -52,9 +56,11 @@ def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
     return run_async(work())
 
 
-def patience_s(arguments: Mapping[str, Any]) -> float:
-    """How long a question may take: some seconds, or `default.api.timeout.ms` if that is given."""
-    return float(arguments.get("api_timeout_ms", 1000 * DEFAULT_TIMEOUT_S)) / 1000
+def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
+    """One that gives up early only on absent brokers; `default.api.timeout.ms` holds for all."""
+    if "api_timeout_ms" in arguments:
+        return Survey(admin, arguments["api_timeout_ms"] / 1000)
+    return Survey(admin, roll_call=RollCall(lambda: Admin(bootstrap, **admin_arguments(arguments))))
 
 
 def gap_lines(gaps: Iterable[Gap]) -> list[str]:

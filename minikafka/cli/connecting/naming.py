@@ -8,7 +8,7 @@ from minikafka.cli.exits import ToolError, UsageError
 from minikafka.operations import Survey, describe_topics, list_groups, partitions_of
 from minikafka.regex.errors import PatternError
 from minikafka.regex.pattern import Pattern
-from minikafka_client import BrokerError, TopicPartition
+from minikafka_client import BrokerError, GroupListing, TopicPartition
 
 
 def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
@@ -38,12 +38,10 @@ async def topics_named(survey: Survey, words: Sequence[str], *, regex: bool) -> 
     return _some(among(there, words, regex=regex), "topic", words)
 
 
-async def groups_named(survey: Survey, words: Sequence[str], *, regex: bool) -> list[str]:
-    """The words themselves, or the groups that they match. ToolError if they match nothing."""
-    if not regex:
-        return list(words)
-    there = [each.group_id for each in await list_groups(survey)]
-    return _some(matching(there, words), "group", words)
+async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[GroupListing]:
+    """ToolError if there is none."""
+    there = {each.group_id: each for each in await list_groups(survey)}
+    return [there[name] for name in _some(matching(there, patterns), "group", patterns)]
 
 
 async def places_named(

@@ -18,6 +18,7 @@ from minikafka_client.errors import ClientError, ConfigError, NotConnected, Time
 
 _SOON_OVER_S = 1.0
 """Most tools end within this; one that goes on shall outlive an upgrade of what it may need."""
+_REPEATED_AFTER_S = 5.0
 
 
 class _Client(Protocol):
@@ -31,6 +32,21 @@ C = TypeVar("C", bound=_Client)
 class _OneLine(logging.Formatter):
     def formatMessage(self, record: logging.LogRecord) -> str:
         return printable(super().formatMessage(record))
+
+
+class _Once(logging.Filter):
+    """A tool may have several clients, and each warns of the same broker."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._last = ("", 0.0)
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        text, time = self._last
+        if record.getMessage() == text and record.created - time < _REPEATED_AFTER_S:
+            return False
+        self._last = (record.getMessage(), record.created)
+        return True
 
 
 @asynccontextmanager
@@ -51,6 +67,7 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
     # What the client warns of while it goes on trying, such as a broker that cannot be reached.
     handler = logging.StreamHandler()
     handler.setFormatter(_OneLine("minikafka: %(message)s"))
+    handler.addFilter(_Once())
     logging.basicConfig(handlers=[handler], level=logging.WARNING)
     try:
         return asyncio.run(_until_signalled(work))

@@ -25,8 +25,9 @@ def date_ms(text: str, option: str) -> int:
         return max(0, WallClock().now_ms() - ago_ms)
     try:
         time = datetime.fromisoformat(text)
-    except ValueError as error:
-        raise UsageError(f"{option}: {error}") from None
+    except ValueError:
+        forms = "a date such as 2026-01-31T12:00, or a time ago such as -2h"
+        raise UsageError(f"{option}: {text!r} is not {forms}") from None
     if time.tzinfo is None:
         time = time.replace(tzinfo=UTC)
     # Below zero a broker would read it as one of its words: -1 is the end of the log.

@@ -15,6 +15,7 @@ from minikafka.doctor.judging.wording import (
     some,
 )
 from minikafka.doctor.observations import ClusterState
+from minikafka.operations.throttles import throttled_partitions
 
 if TYPE_CHECKING:
     from minikafka_client import PartitionInfo, TopicPartition
@@ -44,6 +45,7 @@ def judge_replication(state: ClusterState) -> Iterator[Finding]:
     yield from _offline(state)
     yield from _in_sync(state)
     yield from _single_replicas(state)
+    yield from _throttles(state)
     yield from _features(state)
 
 
@@ -253,6 +255,19 @@ def _single_replicas(state: ClusterState) -> Iterator[Finding]:
             f"Add replicas: {_more_replicas(state, single[0])}. For new topics set "
             f"{DEFAULT_FACTOR}.",
             tuple(single),
+            is_note=True,
+        )
+
+
+def _throttles(state: ClusterState) -> Iterator[Finding]:
+    throttled = {p for each in state.topic_configs.items() for p in throttled_partitions(*each)}
+    if names := partition_names(throttled.difference(state.health.reassigning)):
+        yield Finding(
+            "throttle-left",
+            f"Replication is throttled in {named('partition', names)}, where nothing moves: a "
+            "follower that has fallen behind catches up slowly.",
+            "If a reassignment has left that, `minikafka partitions moves --wait` removes it.",
+            names,
             is_note=True,
         )
 

@@ -182,6 +182,8 @@ def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Findin
         alive_at = [each.address for each in entered if each.node_id == broker_id]
         if alive_at or len(way.advertised) == 1:
             remedy += f" It answers at {(alive_at or [entered[0].address])[0]}."
+        elif visit.obstacle is Obstacle.SILENT:
+            remedy = f"{_OBSTACLES[Obstacle.SILENT][1]} If it is well: {remedy}"
         else:
             remedy = f"{remedy} Or that broker has just stopped or hangs: then start it again."
         effect = "topics can be listed, but producing and consuming hang"

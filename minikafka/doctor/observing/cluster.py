@@ -21,6 +21,7 @@ from minikafka.operations import (
     partitions_of,
     topic_sizes,
 )
+from minikafka.operations.throttles import THROTTLE_KEYS
 from minikafka.runtime.clock import WallClock
 from minikafka_client import (
     EARLIEST,
@@ -36,6 +37,7 @@ from minikafka_client import (
 
 _TOPICS_MAX: Final = 500
 _PARTITIONS_MAX: Final = 2_000
+_TOPIC_KEYS: Final = (MIN_ISR, *TOPIC_KEYS, *THROTTLE_KEYS)
 _BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
 
 
@@ -59,7 +61,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
             names,
             "configs of {}".format,
             lambda name, ms: admin.describe_configs(
-                ResourceType.TOPIC, name, keys=(MIN_ISR, *TOPIC_KEYS), timeout_ms=ms
+                ResourceType.TOPIC, name, keys=_TOPIC_KEYS, timeout_ms=ms
             ),
         ),
         _record_times(survey, health, names),

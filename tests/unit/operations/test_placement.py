@@ -93,3 +93,15 @@ def test_every_plan(
     if not any(racks.values()):
         loads = [counts(after)[broker] for broker in racks]
         assert max(loads) - min(loads) <= 1
+
+
+def test_another_number_of_replicas_is_spread_evenly_where_that_copies_nothing_more() -> None:
+    for before, factor in (([[1], [2], [3]], 2), ([[1, 2], [2, 1], [3, 1]], 1)):
+        partitions = {
+            TopicPartition("orders", number): Placed(replicas, replicas, factor)
+            for number, replicas in enumerate(before)
+        }
+        after = list(place_replicas(partitions, dict.fromkeys((1, 2, 3))).values())
+        assert sorted(broker for each in after for broker in each) == sorted([1, 2, 3] * factor)
+        for old, new in zip(before, after, strict=True):
+            assert set(old) <= set(new) or set(new) <= set(old)

@@ -19,6 +19,7 @@ from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.terminal.output import print_json, print_table, tell
 from minikafka.operations import Broker, Survey, cluster_overview, list_brokers, log_dirs
+from minikafka.operations.cluster import describe_quorum
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -84,7 +85,7 @@ async def _ask_quorum(survey: Survey) -> QuorumDescription:
     waiting = "minikafka cluster: waiting for the leader of the quorum"
     timer = asyncio.get_running_loop().call_later(_TOLD_AFTER_S, tell, waiting)
     try:
-        return await survey.admin.describe_quorum(timeout_ms=survey.timeout_ms)
+        return await describe_quorum(survey)
     except Timeout as error:
         raise ToolError(
             f"no leader of the quorum answers; is a majority of the voters up? ({error})"

@@ -8,11 +8,11 @@ from argparse import Namespace
 
 from minikafka.broker.configuration import load_file
 from minikafka.cli.commands.partitions.moving import (
+    finish,
     plan_json,
     plan_summary,
     print_plan,
     start,
-    watch,
 )
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.terminal.output import joined, print_json, tell
@@ -20,7 +20,6 @@ from minikafka.cli.terminal.question import confirm
 from minikafka.operations import Survey, cluster_overview, voters
 from minikafka.operations.reassignments import look_at_replicas
 from minikafka.operations.retirement import finish_retirement, plan_retirement
-from minikafka.operations.throttles import remove_throttles
 from minikafka.protocol.json_form import uuid_text
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.quorum.storage import own_voter
@@ -50,9 +49,7 @@ async def retire(survey: Survey, options: Namespace) -> None:
         under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
         if all_moves := [*moves, *under_way]:
             await start(survey, all_moves, options.throttle)
-            await watch(survey, all_moves)
-        if options.throttle is not None or under_way:
-            await remove_throttles(survey, all_moves if options.throttle else ())
+            await finish(survey, all_moves, [move.place for move in all_moves], options.throttle)
         if survey.gaps:
             raise ToolError(f"broker {node} stays registered: it may hold the only copy of these")
         is_unregistered = await finish_retirement(survey, node)

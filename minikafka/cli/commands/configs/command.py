@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from functools import partial
 from typing import Any, Final
 
 from minikafka.cli.commands.configs.arguments import KINDS
@@ -42,9 +43,11 @@ async def _list(survey: Survey, options: Namespace) -> None:
 
 async def _describe(survey: Survey, options: Namespace) -> None:
     name = await _name(survey, options)
-    found = await survey.admin.describe_configs(
-        _kind(options.kind), name, keys=options.keys, timeout_ms=survey.timeout_ms
-    )
+    describe = partial(survey.admin.describe_configs, _kind(options.kind), name, keys=options.keys)
+    if options.kind.startswith("broker") and name:
+        found = await survey.answer(lambda ms: describe(timeout_ms=ms), int(name))
+    else:
+        found = await describe()
     entries = [
         entry
         for entry in found.values()

@@ -24,7 +24,7 @@ from minikafka.cli.commands.consume.offsets import (
 )
 from minikafka.cli.commands.consume.printing import plain_delimiter, record_printer
 from minikafka.cli.commands.consume.queue import work_on_queue
-from minikafka.cli.connecting.administration import gap_lines, patience_s
+from minikafka.cli.connecting.administration import gap_lines, new_survey
 from minikafka.cli.connecting.client_configs import CONSUMER, admin_arguments, configured_arguments
 from minikafka.cli.connecting.naming import topics_named
 from minikafka.cli.connecting.running import connected, run_async
@@ -99,7 +99,7 @@ class _Consumption:
         bootstrap = self._bootstrap
         admin = Admin(bootstrap, **admin_arguments(self._arguments))
         async with connected(admin, bootstrap):
-            self._survey = Survey(admin, patience_s(self._arguments))
+            self._survey = new_survey(admin, bootstrap, self._arguments)
             topics = await topics_named(
                 self._survey, self._options.topics, regex=self._options.regex
             )
@@ -174,7 +174,12 @@ class _Consumption:
         return places
 
     async def _assign(self, places: list[TopicPartition]) -> None:
-        survey = self._survey.aside()
+        survey, names = self._survey.aside(), {place.topic for place in places}
+
+        async def are_known() -> bool:
+            return len(await describe_topics(survey, names, if_exists=True)) == len(names)
+
+        await survey.until(are_known)  # a topic may have been made just now, at another broker
         self._missing.update(places)
         await self._take(places, survey)
         _tell_gaps(survey)
@@ -283,7 +288,7 @@ class _Consumption:
             if stop is None:
                 return False
             if await consumer.position(place) < stop:
-                if not is_given_up(survey := self._survey.aside(), consumer, place):
+                if not await is_given_up(survey := self._survey.aside(), consumer, place):
                     return False
                 self._go_without([place], survey)
         return True

@@ -60,7 +60,7 @@ async def _read(
             found[place].extend(each.offset for each in batch if each.offset in windows[place])
             looked_at = [place]
         for place in looked_at:
-            if is_given_up(survey, scout, place):
+            if await is_given_up(survey, scout, place):
                 del found[place]
             elif await scout.position(place) < windows[place].stop:
                 continue
@@ -69,10 +69,14 @@ async def _read(
     return found
 
 
-def is_given_up(survey: Survey, consumer: Consumer, place: TopicPartition) -> bool:
-    """Whether fetches of the partition have failed for the survey's timeout; then it is a gap."""
+async def is_given_up(survey: Survey, consumer: Consumer, place: TopicPartition) -> bool:
+    """Whether fetches of the partition have failed for too long; then it is a gap."""
     stall = consumer.stalls().get(place)
-    if stall is None or not stall.is_failure or stall.duration_ms < survey.timeout_ms:
+    if (
+        stall is None
+        or not stall.is_failure
+        or not await survey.is_in_vain(stall.duration_ms / 1000)
+    ):
         return False
     survey.miss(partition_name(place), stall.reason)
     return True

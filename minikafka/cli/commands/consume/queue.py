@@ -12,7 +12,7 @@ from typing import Final
 
 from minikafka.cli.commands.consume.offsets import BEGINNING, END, parse_range
 from minikafka.cli.commands.consume.printing import record_printer
-from minikafka.cli.connecting.administration import patience_s
+from minikafka.cli.connecting.administration import new_survey
 from minikafka.cli.connecting.client_configs import (
     SHARE_CONSUMER,
     admin_arguments,
@@ -23,7 +23,6 @@ from minikafka.cli.connecting.running import connected
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.reader import until_reader_goes
-from minikafka.operations import Survey
 from minikafka_client import Admin, ShareConsumer
 
 _AT_A_TIME: Final = 500
@@ -41,7 +40,7 @@ async def work_on_queue(options: Namespace) -> int:
     arguments = configured_arguments(options, SHARE_CONSUMER)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
-        survey = Survey(admin, patience_s(arguments))
+        survey = new_survey(admin, bootstrap, arguments)
         topics = await topics_named(survey, options.topics, regex=options.regex)
     if options.count == 0:
         return OK

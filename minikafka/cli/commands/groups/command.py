@@ -7,12 +7,13 @@ from typing import Any, Final
 
 from minikafka.cli.commands.groups.offsets import delete_offsets, export_offsets, reset_offsets
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
-from minikafka.cli.connecting.naming import among, groups_named
+from minikafka.cli.connecting.naming import among, groups_matching
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
 from minikafka.cli.terminal.question import confirm
 from minikafka.cli.text import counted
 from minikafka.operations import GroupLag, Survey, group_lags, list_groups
+from minikafka.operations.groups import lags_of_listed
 from minikafka_client import StreamsGroupDescription, StreamsMemberDescription
 
 _OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "member")
@@ -38,9 +39,9 @@ async def _list(survey: Survey, options: Namespace) -> None:
 
 
 async def _lags(survey: Survey, options: Namespace) -> list[GroupLag]:
-    if not options.groups:
-        return await group_lags(survey)
-    return await group_lags(survey, await groups_named(survey, options.groups, regex=options.regex))
+    if options.groups and options.regex:
+        return await lags_of_listed(survey, await groups_matching(survey, options.groups))
+    return await group_lags(survey, options.groups or None)
 
 
 async def _lag(survey: Survey, options: Namespace) -> None:
@@ -154,8 +155,9 @@ def _as_json(lag: GroupLag) -> dict[str, Any]:
 
 
 async def _delete(survey: Survey, options: Namespace) -> None:
-    names = await groups_named(survey, options.groups, regex=options.regex)
+    names = options.groups
     if options.regex:
+        names = [each.group_id for each in await groups_matching(survey, names)]
         what = f"This deletes {counted(len(names), 'group')} and all offsets: {', '.join(names)}."
         await confirm(what, yes=options.yes)
     deleted = await survey.each(

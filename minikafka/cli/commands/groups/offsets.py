@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from argparse import Namespace
+from functools import partial
 
 from minikafka.cli.connecting.naming import places_named
 from minikafka.cli.exits import ToolError, UsageError
@@ -14,6 +15,7 @@ from minikafka.operations import (
     ResetTarget,
     ShiftBy,
     Survey,
+    ToCurrent,
     ToOffset,
     ToOffsets,
     ToTime,
@@ -67,7 +69,7 @@ async def _target(survey: Survey, options: Namespace) -> ResetTarget:
         return ToOffsets(read_offsets(options.from_file, options.group))
     if options.to_group is not None:
         return ToOffsets(await _offsets_of(survey, options.to_group))
-    return ShiftBy(options.shift_by or 0)
+    return ToCurrent() if options.to_current else ShiftBy(options.shift_by)
 
 
 async def export_offsets(survey: Survey, options: Namespace) -> None:
@@ -86,15 +88,16 @@ async def export_offsets(survey: Survey, options: Namespace) -> None:
 
 
 async def _offsets_of(survey: Survey, name: str) -> dict[TopicPartition, int]:
-    group, _ = await describe_any_group(survey.admin, name, survey.timeout_ms)
-    return dict(sorted((await stored_offsets(survey.admin, group, survey.timeout_ms)).items()))
+    group, _ = await survey.answer(partial(describe_any_group, survey.admin, name))
+    offsets = await survey.answer(partial(stored_offsets, survey.admin, group))
+    return dict(sorted(offsets.items()))
 
 
 async def delete_offsets(survey: Survey, options: Namespace) -> None:
     """Forget the offsets of some topics or partitions."""
     admin, name = survey.admin, options.group
     places = await places_named(survey, options.topics)
-    group, _ = await describe_any_group(admin, name, survey.timeout_ms)
+    group, _ = await survey.answer(partial(describe_any_group, admin, name))
     if group.protocol_type != SHARE:
         await admin.delete_group_offsets(name, places)
     elif any(":" in word for word in options.topics):

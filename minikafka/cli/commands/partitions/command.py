@@ -7,10 +7,12 @@ from collections.abc import Collection
 from typing import Final
 
 from minikafka.cli.commands.partitions.moving import (
+    finish,
     plan_json,
     plan_summary,
     print_plan,
     start,
+    unthrottle,
     watch,
 )
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
@@ -31,7 +33,6 @@ from minikafka.operations.reassignments import (
     moves_to,
     plan_moves,
 )
-from minikafka.operations.throttles import remove_throttles
 from minikafka.operations.topics import partition_name
 from minikafka_client import TopicPartition
 
@@ -47,7 +48,7 @@ def run(options: Namespace) -> int:
 
 
 async def _reassign(survey: Survey, options: Namespace) -> None:
-    moves, under_way = await _plan(survey, options)
+    places, moves, under_way = await _plan(survey, options)
     if options.json:
         print_json(plan_json(moves))
     else:
@@ -66,14 +67,14 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
     if options.no_wait:
         if options.throttle is not None:
             tell("`minikafka partitions moves --wait` removes the throttle when they have moved.")
-    elif moves:
-        await watch(survey, moves)
-        if options.throttle is not None or under_way:
-            await remove_throttles(survey, moves if options.throttle else ())
+    else:
+        await finish(survey, moves, places, options.throttle)
 
 
-async def _plan(survey: Survey, options: Namespace) -> tuple[list[Move], list[Move]]:
-    """The moves to start, and those of the same partitions that are under way and fit the plan."""
+async def _plan(
+    survey: Survey, options: Namespace
+) -> tuple[Collection[TopicPartition], list[Move], list[Move]]:
+    """The partitions meant, their moves to start, and those under way that fit the plan."""
     places: Collection[TopicPartition]
     if options.from_file is not None:
         places = targets = read_replicas(options.from_file)
@@ -89,14 +90,15 @@ async def _plan(survey: Survey, options: Namespace) -> tuple[list[Move], list[Mo
         balance = options.brokers is not None or options.replication_factor is None
         moves = plan_moves(survey, now, factors, brokers, balance=balance)
     changed = {move.place for move in moves}
-    return moves, [m for place, m in now.moving.items() if place in places and place not in changed]
+    fitting = [m for place, m in now.moving.items() if place in places and place not in changed]
+    return places, moves, fitting
 
 
 async def _moves(survey: Survey, options: Namespace) -> None:
     moves = list((await list_moves(survey)).values())
     if options.wait:
         moves = await watch(survey, moves) if moves else []
-        await remove_throttles(survey)
+        await unthrottle(survey)
     progress = await move_progress(survey, moves) if moves else []
     if options.json:
         document = plan_json(moves)
@@ -104,6 +106,8 @@ async def _moves(survey: Survey, options: Namespace) -> None:
             entry |= {"copiedBytes": each.copied_bytes, "totalBytes": each.total_bytes}
         print_json(document)
         return
+    if not moves:
+        tell("Nothing moves.")
     print_table(
         ("topic", "partition", "before", "after", "copied", "of bytes"),
         [
@@ -114,12 +118,12 @@ async def _moves(survey: Survey, options: Namespace) -> None:
 
 
 async def _cancel(survey: Survey, options: Namespace) -> None:
-    moving = await list_moves(survey)
+    moving, places = await list_moves(survey), None
     if options.topics:
         places = await places_named(survey, options.topics, regex=options.regex)
         moving = {place: moving[place] for place in places if place in moving}
     await cancel_moves(survey, moving.values())
-    await remove_throttles(survey)
+    await unthrottle(survey, places)
     if options.json:
         print_json(partitions_document("replicas", {p: move.before for p, move in moving.items()}))
     else:
@@ -140,6 +144,8 @@ async def _elect(survey: Survey, options: Namespace) -> None:
             f"records that they lack are lost for good: {names}.",
             yes=options.yes,
         )
+    if not planned:
+        tell("No partition needs an election.")
     held = await elect_leaders(survey, planned, unclean=options.unclean)
     columns = {"topic": "topic", "partition": "partition", "led by": "before", "now by": "after"}
     print_rows(columns, [(*e.place, e.before, e.after) for e in held], as_json=options.json)

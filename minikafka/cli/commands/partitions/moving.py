@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from minikafka.cli.notation.partition_files import partitions_document
@@ -13,7 +14,7 @@ from minikafka.cli.text import counted
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
 from minikafka.operations.throttles import remove_throttles, set_throttle
-from minikafka_client import ClientError
+from minikafka_client import ClientError, TopicPartition
 
 
 def plan_json(moves: Collection[Move]) -> dict[str, Any]:
@@ -51,9 +52,29 @@ async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -
     try:
         await set_throttle(survey, moves, throttle)
         await start_moves(survey, moves)
-    except ClientError:
-        await remove_throttles(survey, moves)
+    except (ClientError, asyncio.CancelledError):
+        await unthrottle(survey, [move.place for move in moves], moves)
         raise
+
+
+async def finish(
+    survey: Survey, moves: Collection[Move], places: Iterable[TopicPartition], throttle: int | None
+) -> None:
+    """Wait for the moves, and free `places` of this throttle or of an earlier run's."""
+    if moves:
+        await watch(survey, moves)
+    if throttle is None:  # who has set none need not have the right to look for one
+        await unthrottle(survey.aside(), places)
+    else:
+        await unthrottle(survey, places, moves)
+
+
+async def unthrottle(
+    survey: Survey, places: Iterable[TopicPartition] | None = None, throttled: Collection[Move] = ()
+) -> None:
+    """`remove_throttles`, and tell what stays."""
+    for line in await remove_throttles(survey, None if places is None else set(places), throttled):
+        tell(line)
 
 
 async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:

@@ -28,6 +28,7 @@ from minikafka.operations import (
 )
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
+from minikafka.runtime.printable import printable
 from minikafka_client import (
     EARLIEST,
     LATEST,
@@ -62,7 +63,7 @@ async def _list(survey: Survey, options: Namespace) -> None:
     if options.json:
         print_json(names)
     else:
-        sys.stdout.write("".join(f"{name}\n" for name in names))
+        sys.stdout.write("".join(f"{printable(name)}\n" for name in names))
 
 
 async def _describe(survey: Survey, options: Namespace) -> None:

@@ -33,7 +33,8 @@ async def delete_records(survey: Survey, options: Namespace) -> None:
         starts = await survey.admin.delete_records({place: before[place]}, timeout_ms=timeout_ms)
         return starts[place]
 
-    starts = await survey.each(await leaders_of(survey, before), partition_name, delete)
+    leaders = await leaders_of(survey, before)
+    starts = await survey.each(leaders, partition_name, delete, leaders.get)
     print_rows(_COLUMNS, [(*place, start) for place, start in starts.items()], as_json=options.json)
 
 

@@ -112,7 +112,8 @@ async def _abort(survey: Survey, options: Namespace) -> None:
 
 
 async def _producer_at(survey: Survey, place: TopicPartition, offset: int) -> ProducerDescription:
-    for producer in await survey.admin.describe_producers(place, timeout_ms=survey.timeout_ms):
+    describe = survey.admin.describe_producers
+    for producer in await survey.answer(lambda ms: describe(place, timeout_ms=ms)):
         if producer.transaction_start_offset == offset:
             return producer
     raise ToolError(f"{place.topic}-{place.partition} has no open transaction from {offset} on")

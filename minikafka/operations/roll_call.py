@@ -1,0 +1,80 @@
+"""Tells a slow cluster from one that lacks a broker: only the second is no use waiting for."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from minikafka.operations.errors import is_unsupported
+from minikafka_client import Admin, ClientError, ClusterDescription
+
+_TIMES_SLOWER: Final = 10
+"""On a slow machine or network a broker has that many times what the first answer took."""
+
+
+class Absent(NamedTuple):
+    """The ids of brokers that are fenced, and of those that are silent while another answers."""
+
+    fenced: frozenset[int]
+    silent: frozenset[int]
+
+
+async def describe_with_fenced(
+    admin: Admin, node_id: int | None = None, timeout_ms: float | None = None
+) -> ClusterDescription:
+    """Before Kafka 4.0 it has only the brokers that are up. Raises ClientError."""
+    describe = partial(admin.describe_cluster, node_id=node_id, timeout_ms=timeout_ms)
+    try:
+        return await describe(include_fenced=True)
+    except ClientError as error:
+        if not is_unsupported(error):
+            raise
+    return await describe()
+
+
+class RollCall:
+    """Asks every broker, by a client of its own: a late answer holds up all behind it.
+
+    Each has at least `timeout_s`, and a result holds for as long.
+    """
+
+    def __init__(self, new_admin: Callable[[], Admin], timeout_s: float = 2.0) -> None:
+        self.timeout_s = timeout_s
+        self._new_admin = new_admin
+        self._turn = asyncio.Lock()
+        self._last: Absent | None = None
+        self._valid_until = 0.0
+
+    async def absent(self) -> Absent | None:
+        """None if no broker answers. Those who ask at about the same time share one call."""
+        now = asyncio.get_running_loop().time
+        async with self._turn:
+            if now() >= self._valid_until:
+                try:
+                    self._last = await self._call()
+                except ClientError:
+                    self._last = None
+                self._valid_until = now() + self.timeout_s
+            return self._last
+
+    async def _call(self) -> Absent | None:
+        now = asyncio.get_running_loop().time
+        async with self._new_admin() as admin:
+            began = now()
+            cluster = await describe_with_fenced(admin)
+            timeout_ms = 1000 * max(self.timeout_s, _TIMES_SLOWER * (now() - began))
+
+            async def answers(node_id: int) -> bool:
+                try:
+                    await admin.describe_cluster(node_id=node_id, timeout_ms=timeout_ms)
+                except ClientError:
+                    return False
+                return True
+
+            fenced = frozenset(cluster.fenced_ids)
+            asked = [node.node_id for node in cluster.nodes if node.node_id not in fenced]
+            answered = await asyncio.gather(*map(answers, asked))
+        silent = frozenset(id_ for id_, has in zip(asked, answered, strict=True) if not has)
+        return Absent(fenced, silent) if any(answered) else None

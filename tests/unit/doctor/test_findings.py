@@ -1,0 +1,184 @@
+"""From a cluster and a machine that are well, one change at a time leads to its finding."""
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from harness.broker import free_port
+
+from minikafka.broker.configuration import load
+from minikafka.doctor import Finding, examine_cluster
+from minikafka.doctor.judging.host import judge_closed_port, judge_host
+from minikafka.doctor.judging.quorum import judge_quorum
+from minikafka.doctor.judging.replication import INTERNAL_TOPICS, judge_replication
+from minikafka.doctor.judging.retention import judge_retention
+from minikafka.doctor.judging.way import judge_way
+from minikafka.doctor.node_examination import NodeStart, examine_node
+from minikafka.doctor.observations import (
+    Address,
+    ClusterState,
+    Directory,
+    Host,
+    Obstacle,
+    Process,
+    Visit,
+    Voter,
+    Way,
+)
+from minikafka.log.checkpoints import MetaProperties
+from minikafka.operations import Broker, ClusterOverview, Health
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.settings.presets import ALONE, replicated
+from minikafka_client import (
+    Admin,
+    ErrorCode,
+    LogDirDescription,
+    PartitionInfo,
+    TopicDescription,
+    TopicPartition,
+)
+
+PLACE = TopicPartition("orders", 0)
+AT = Address("kafka", 9092)
+GIB = 1 << 30
+NODE = {
+    "process.roles": "broker,controller",
+    "node.id": "1",
+    "listeners": "PLAINTEXT://:9092,CONTROLLER://:9093",
+    "controller.listener.names": "CONTROLLER",
+    "controller.quorum.voters": "1@a:9093,2@b:9093,3@c:9093",
+}
+
+
+def codes(findings: Iterable[Finding]) -> list[str]:
+    return [each.code for each in findings]
+
+
+def cluster(brokers: int = 3, health: dict[str, Any] | None = None, **seen: Any) -> ClusterState:
+    """As `minikafka up` sets one up, with one topic."""
+    ids, configs = list(range(1, brokers + 1)), replicated(brokers)
+    partition = PartitionInfo(0, 1, 0, tuple(ids[:3]), tuple(ids[:3]), ())
+    topics = {"orders": TopicDescription("orders", ZERO_UUID, False, {0: partition})}
+    overview = ClusterOverview(
+        "c", 1, [Broker(id_, "kafka", 9092, None, False) for id_ in ids], None
+    )
+    well = Health(overview, topics, [], [], [], [], [], [], [])._replace(**health or {})
+    return ClusterState(
+        wall_ms=0,
+        health=well,
+        silent_brokers=[],
+        is_quorum_silent=False,
+        broker_configs=dict.fromkeys(ids, configs),
+        explicit=frozenset(configs),
+        topic_configs={"orders": {"min.insync.replicas": configs["min.insync.replicas"]}},
+        log_dirs={},
+        record_times={},
+        emptied=[],
+        features={},
+        group_types=frozenset(),
+        clock_ahead_ms=0,
+    )._replace(**seen)
+
+
+def judged(state: ClusterState) -> list[str]:
+    return codes([*judge_replication(state), *judge_retention(state)])
+
+
+@pytest.mark.parametrize("brokers", [1, 2, 3, 5])
+def test_our_presets_are_well(brokers: int) -> None:
+    assert judged(cluster(brokers)) == []
+
+
+def test_a_node_alone_is_well_whatever_it_asks_of_its_one_replica() -> None:
+    assert INTERNAL_TOPICS.keys() <= ALONE.keys()
+    for min_isr in "12":
+        configs = {"orders": {"min.insync.replicas": min_isr}}
+        assert judged(cluster(1, broker_configs={1: ALONE}, topic_configs=configs)) == []
+
+
+THROTTLED = {"orders": {"follower.replication.throttled.replicas": "0:2"}}
+FULL = {1: [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, GIB, {})]}
+
+
+@pytest.mark.parametrize(
+    ("code", "state"),
+    [
+        ("broker-silent", cluster(silent_brokers=[2])),
+        ("voter-behind", cluster(health={"lagging_voters": [2]})),
+        ("directory-offline", cluster(health={"failed_log_dirs": [(2, "/data")]})),
+        ("no-leader", cluster(health={"offline": [PLACE]})),
+        ("under-min-isr", cluster(health={"under_min_isr": [PLACE], "under_replicated": [PLACE]})),
+        ("default-replicas", cluster(broker_configs={1: {"default.replication.factor": "4"}})),
+        ("disk-full", cluster(log_dirs=FULL)),
+        ("throttle-left", cluster(topic_configs=THROTTLED)),
+    ],
+    ids=lambda each: each if isinstance(each, str) else "",
+)
+def test_in_a_cluster(code: str, state: ClusterState) -> None:
+    assert judged(state) == [code]
+
+
+def test_the_throttle_of_a_move_under_way_is_in_its_place() -> None:
+    assert judged(cluster(health={"reassigning": [PLACE]}, topic_configs=THROTTLED)) == []
+
+
+@pytest.mark.parametrize(
+    ("code", "visit"),
+    [
+        ("unknown-name", Visit(AT, Obstacle.UNKNOWN_NAME, "Name or service not known")),
+        ("unreachable", Visit(AT, Obstacle.UNREACHABLE, "No route to host")),
+        ("no-brokers", Visit(AT)),
+    ],
+)
+def test_on_the_way(code: str, visit: Visit) -> None:
+    (finding,) = judge_way(Way([visit], {}))
+    assert (finding.code, finding.subjects) == (code, ("kafka:9092",))
+    assert visit.detail in finding.problem
+
+
+async def test_a_cluster_that_cannot_be_asked() -> None:
+    report = await examine_cluster(Admin(f"127.0.0.1:{free_port()}"))
+    assert codes(report.findings) == ["no-answer"]
+
+
+def machine(*directories: Directory) -> Host:
+    process = Process(1, 0, "/", 100_000, 50, 10)
+    return Host("kafka", directories, process, 100_000, frozenset(), None)
+
+
+def test_on_a_machine() -> None:
+    settings = load(NODE, [], {}).settings()
+    formatted = Directory("/data", MetaProperties(1, "c", None), partition_count=3)
+    for expected, directories in (
+        ([], [formatted]),
+        ([], [Directory("/empty")]),
+        (["metadata-missing"], [Directory("/unmounted"), formatted]),
+        (["metadata-missing"], [formatted._replace(meta=None)]),
+        (["directory-damaged"], [Directory("/data", damage="/data is no directory")]),
+    ):
+        assert codes(judge_host(settings, machine(*directories), None)) == expected
+    assert judge_closed_port(machine(formatted), Visit(AT, Obstacle.REFUSED)).code == "not-ready"
+
+
+def test_a_voter_that_is_away_while_the_others_have_a_leader() -> None:
+    led = Visit(AT, is_controller=True, leader_id=1)
+    voters = [Voter(1, led, True), Voter(2, led, False)]
+    settings, host = load(NODE, [], {}).settings(), machine(Directory("/data"))
+    assert codes(judge_quorum(settings, host, [*voters, Voter(3, led, False)])) == []
+    away = Voter(3, Visit(Address("c", 9093), Obstacle.REFUSED), False)
+    assert codes(judge_quorum(settings, host, [*voters, away])) == ["voter-unreachable"]
+
+
+async def test_a_misspelt_setting(tmp_path: Path) -> None:
+    port, controller_port = free_port(), free_port()
+    settings = NODE | {
+        "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
+        "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
+        "log.dirs": tmp_path / "data",
+        "num.partition": 3,
+    }
+    file = tmp_path / "server.properties"
+    file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    (note,) = (await examine_node(NodeStart(str(file)), None, {})).notes
+    assert (note.code, "num.partitions" in note.remedy) == ("unknown-setting", True)
