@@ -98,6 +98,7 @@ class RaftDriver:
         self._loop = asyncio.get_running_loop()
         self._events: deque[Event] = deque()
         self._refused_by: set[int] = set()
+        self._strangers: dict[int, int] = {}  # what was committed when each last denied the cluster
         self._has_events = asyncio.Event()
         self._to_apply: deque[Apply] = deque()
         self._is_applying = False
@@ -197,14 +198,23 @@ class RaftDriver:
             return self._history.receive(event)
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
-        if getattr(event.response, "error_code", 0) == ErrorCode.INCONSISTENT_CLUSTER_ID:
-            evidence = (
-                f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
-                "quorum does not"
-            )
-            if self._history.committed.end_offset:
-                raise HistoryConflictError(f"{evidence} (give empty nodes that id: --cluster-id)")
-            raise StorageError(f"{self._log.directory}: {evidence}.")
+        """Of nodes with different cluster ids, those end that can have no majority."""
+        strangers, voters = self._strangers, self._node.voters
+        if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
+            strangers.pop(event.node_id, None)
+            return
+        evidence = (
+            f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
+            "quorum does not"
+        )
+        if event.node_id not in strangers:
+            _LOG.error("%s", evidence)
+        committed = strangers[event.node_id] = self._history.committed.end_offset
+        if sum(strangers.get(voter) != committed for voter in voters.ids) >= voters.majority:
+            return
+        if committed:
+            raise HistoryConflictError(f"{evidence} (give empty nodes that id: --cluster-id)")
+        raise StorageError(f"{self._log.directory}: {evidence}.")
 
     def _require_cluster_action(self, event: ResponseReceived) -> None:
         """A node that is refused does not start; one that runs waits for its right to return."""

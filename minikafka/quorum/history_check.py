@@ -99,7 +99,9 @@ class HistoryCheck:
                 _NO_REPLICA,
                 epoch=fetch.epoch,
                 offset=header.base_offset,
-                last_epoch=header.partition_leader_epoch if header.base_offset else 0,
+                # The leader's own: Apache Kafka answers an epoch before that of its oldest
+                # snapshot with a snapshot, although it has the batch.
+                last_epoch=fetch.epoch,
                 high_watermark=-1,
                 max_wait_ms=0,
                 max_bytes=header.size_bytes,
@@ -187,12 +189,14 @@ class HistoryCheck:
         whose state at an end offset `image_at` returns.
 
         A snapshot names no ancestor. But a broker's epoch is the offset of its registration, and
-        the ids of topics and directories are random: one that both know shows a common past. Not so
-        those of other dynamic voters, with which their new disks may have been formatted.
+        ids of topics, directories and processes are random: one that both know shows a common past.
+        Not so those of other dynamic voters, with which their new disks may have been formatted.
         """
         node, end_offset = self._node, self.committed.end_offset
         if not end_offset:
             return
+        if header := self._log.header_before(end_offset):
+            end_offset = header.next_offset  # a batch is committed as a whole
         registered = {broker.incarnation_id for broker in image_at(end_offset).brokers.values()}
         for broker in snapshot.brokers.values():
             if broker.epoch < end_offset and broker.incarnation_id not in registered:
@@ -200,10 +204,19 @@ class HistoryCheck:
                     f"the leader's snapshot has another record at offset {broker.epoch}"
                 )
         own = image_at(self._log.log_end_offset)  # more may be committed than is known to be
+        if _has_same_registration(own, snapshot, node.node_id):
+            return
         reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
         directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
-        if own.topics and directories and not _have_common_past(own, snapshot, directories):
+        has_much_to_lose = own.topics or own.acls or own.scram_credentials or own.client_quotas
+        if has_much_to_lose and directories and not _have_common_past(own, snapshot, directories):
             raise HistoryConflictError("the leader's snapshot knows none of its topics and disks")
+
+
+def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
+    """Whether both know the same process of this controller, which has registered only once."""
+    ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
+    return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
 
 
 def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]) -> bool:

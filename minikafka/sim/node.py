@@ -52,7 +52,7 @@ class BrokerNode:
         self.broker: Broker | None = None
         self.before_power_loss: Callable[[], None] = _nothing
         self.after_crash: Callable[[bool], None] = _nothing_of_it
-        self._cluster_id = cluster_id
+        self.cluster_id = cluster_id
         self._stopping: asyncio.Future[None] | None = None
         # Each is a volume: somebody has made and mounted it.
         self.log_dirs = settings.get("log.dirs", LOG_DIR).split(",")
@@ -111,7 +111,7 @@ class BrokerNode:
         assert self._stopping is not None, "start"
         broker = self.broker = Broker(
             self._settings,
-            cluster_id=self._cluster_id,
+            cluster_id=self.cluster_id,
             disk=self.disk.mount(),
             metadata_disk=self.disk.mount(),
             wall_clock=WallClock(),

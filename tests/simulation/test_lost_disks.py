@@ -6,15 +6,18 @@ More seeds: `python -m minikafka.sim --workload disks --nodes any --seeds 1000`.
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
+from uuid import UUID
 
 import pytest
 
+from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.quorum.committed import COMMITTED_FILE
 from minikafka.sim.cluster.lost_disks import MISHAPS, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
-from minikafka.sim.node import BrokerNode
+from minikafka.sim.node import LOG_DIR, BrokerNode
+from minikafka_client import Admin, NewTopic
 
 
 @pytest.mark.usefixtures("quiet")
@@ -83,3 +86,97 @@ def test_a_sole_voter_does_not_cut_damaged_metadata() -> None:
         assert await starts_on(node, copied_while_written)
 
     play("1", scenario)
+
+
+@pytest.mark.usefixtures("quiet")
+@pytest.mark.parametrize("is_standalone", [False, True])
+def test_a_voter_formatted_for_another_cluster_ends_no_other(is_standalone: bool) -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        stranger, *others = nodes
+        for node in nodes:
+            node.start()
+        await asyncio.sleep(5)
+        stranger.crash(power=False)
+        stranger.replace_files({})
+        stranger.cluster_id = "A" * 21 + "g"
+        if is_standalone:
+            stranger.configure({"controller.quorum.voters": "1@b1:9093"})
+        stranger.start()
+        await asyncio.sleep(10)
+        assert [node.failure for node in others] == [None, None]
+        assert is_standalone or "of its quorum does not" in str(stranger.failure)
+
+    play("3", scenario)
+
+
+SHORT_LOG = {
+    "metadata.log.max.record.bytes.between.snapshots": "300",
+    "metadata.max.retention.bytes": "1",
+}
+
+
+async def administer(node: BrokerNode, task: Callable[[Admin], Awaitable[object]]) -> None:
+    async def run() -> None:
+        async with Admin(node.address) as admin:
+            await task(admin)
+
+    await node.loop.machine(f"admin at {node.loop.time()}").start(run)
+
+
+def replace_disk(node: BrokerNode) -> None:
+    path = f"{LOG_DIR}/{META_PROPERTIES}"
+    node.crash(power=False)
+    old = MetaProperties.decode(node.copy_files()[path])
+    new = MetaProperties(old.node_id, old.cluster_id, UUID(int=1000 + old.node_id))
+    node.replace_files({path: new.encode()})
+
+
+async def start_with_a_topic(nodes: list[BrokerNode]) -> None:
+    """The first of them, a controller, keeps its whole log; the others have snapshots."""
+    for node in nodes:
+        node.configure({} if node is nodes[0] else SHORT_LOG)
+        node.start()
+    await asyncio.sleep(5)
+    await administer(nodes[-1], lambda admin: admin.create_topic(NewTopic("t", 3, 1)))
+    await asyncio.sleep(1)
+
+
+async def returns_by_a_snapshot(node: BrokerNode) -> bool:
+    await asyncio.sleep(20)
+    node.start()
+    await asyncio.sleep(5)
+    return node.is_serving and any(
+        path.endswith(".checkpoint") for path in node.copy_files() if DIRECTORY in path
+    )
+
+
+@pytest.mark.usefixtures("quiet")
+def test_a_controller_returns_after_all_topics_and_brokers_were_replaced() -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        await start_with_a_topic(nodes)
+        nodes[0].crash(power=False)
+        await administer(nodes[-1], lambda admin: admin.delete_topic("t"))
+        for broker in nodes[3:]:
+            replace_disk(broker)
+            broker.start()
+        assert await returns_by_a_snapshot(nodes[0]), nodes[0].failure
+
+    play("3+3", scenario)
+
+
+@pytest.mark.usefixtures("quiet")
+def test_a_log_whose_last_known_commit_is_inside_of_a_batch() -> None:
+    """After an unclean stop a broker's registration shares its batch with other changes."""
+
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        await start_with_a_topic(nodes)
+        nodes[-1].crash(power=True)
+        nodes[-1].start()
+        await asyncio.sleep(15)
+        nodes[0].crash(power=False)
+        files = nodes[0].copy_files()
+        del files[f"{DIRECTORY}/{COMMITTED_FILE}"]
+        nodes[0].replace_files(files)
+        assert await returns_by_a_snapshot(nodes[0]), nodes[0].failure
+
+    play("3+3", scenario)

@@ -1,0 +1,26 @@
+"""A node that returns to a quorum of Apache Kafka recognises its history there (ADR 39)."""
+
+from pathlib import Path
+
+from harness.broker import Software, target
+from harness.cluster import RunningCluster
+
+SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
+
+
+def test_the_leaders_oldest_snapshot_is_of_a_later_epoch(tmp_path: Path) -> None:
+    """Apache Kafka then offers a snapshot, although its log is whole."""
+    cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
+    leader, returning = cluster.nodes
+    quorum = {"controller.quorum.voters": leader.as_voter}
+    listeners = f"PLAINTEXT://{returning.bootstrap}"
+    leader.configure(quorum)
+    returning.configure(quorum | {"process.roles": "broker", "listeners": listeners})
+    with cluster:
+        cluster.create_topic("kept", replicas=2)
+        cluster.kill()
+        leader.configure(quorum | {"metadata.log.max.snapshot.interval.ms": "1000"})
+        leader.spawn()
+        cluster.until("a snapshot", lambda: any(leader.log_dir.glob(SNAPSHOTS)))
+        returning.start()
+        assert cluster.metadata("kept", among=[returning]).topics[0].error_code == 0
