@@ -24,6 +24,7 @@
         ├── HandlerError           a service's handler has failed for a record (`.record`)
         ├── BufferFull             more unsent bytes than buffer_bytes: await `ready()` first
         ├── CorruptData            a batch whose CRC or contents are wrong
+        │   └── CorruptMessage     the broker has found that; also a BrokerError
         └── Closed                 the client is closed, or was while the call waited
 
 A record whose delivery timed out, or whose producer was closed, may still have been written.
@@ -112,8 +113,12 @@ class BrokerError(ClientError):
 
     def __new__(cls, code: object = 0, *_: object, **__: object) -> Self:
         """Choose the subclass by the code, as OSError does by errno."""
-        denied = isinstance(code, int) and error_code(code).name.endswith("_AUTHORIZATION_FAILED")
-        chosen = AuthorizationError if denied and cls is BrokerError else cls
+        name = error_code(code).name if isinstance(code, int) and cls is BrokerError else ""
+        chosen: type[BrokerError] = cls
+        if name.endswith("_AUTHORIZATION_FAILED"):
+            chosen = AuthorizationError
+        elif name == "CORRUPT_MESSAGE":
+            chosen = CorruptMessage
         return cast("Self", ClientError.__new__(chosen))
 
     def __init__(self, code: int, where: str = "", message: str | None = None) -> None:
@@ -221,6 +226,10 @@ class BufferFull(ClientError):
 
 class CorruptData(ClientError):
     """A broker has sent a batch that is damaged."""
+
+
+class CorruptMessage(BrokerError, CorruptData):
+    """The broker itself has found the damage: it is caught as either of the two."""
 
 
 class Closed(ClientError):

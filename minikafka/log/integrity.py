@@ -9,6 +9,7 @@ refuses the read with CORRUPT_MESSAGE. What this process has written itself is b
 
 import logging
 from collections.abc import Sequence
+from struct import Struct
 
 from minikafka.log.batches import NoBatchError, walk_headers
 from minikafka.log.leader_epochs import LeaderEpochs
@@ -18,11 +19,13 @@ from minikafka.log.producers.state import ProducerStates
 from minikafka.log.segment import Segment
 from minikafka.log.segments import index_of_segment
 from minikafka.log.transaction_index import AbortedTransaction
-from minikafka.records.batch import CONTROL_BIT, has_valid_crc
+from minikafka.records.batch import CONTROL_BIT, HEADER_BYTES, LOG_OVERHEAD_BYTES, has_valid_crc
 
 _LOG = logging.getLogger("minikafka.log")
 
 _FOR_EVER_MS = 2**62
+_WRONG_CRC = "the batch does not fit its CRC"
+_unpack_length = Struct(">8xi").unpack_from
 
 
 def verify_preexisting(
@@ -62,16 +65,39 @@ def verify_preexisting(
     segment.verified_to, segment.verified_next_offset = stop, next_offset
 
 
+def intact_size(segment: Segment, position: int, size: int) -> int:
+    """How many of `size` bytes from `position` lie before a batch that does not fit its CRC.
+
+    The headers have been verified. Raises CorruptLogError if the first batch is such a one.
+    """
+    end, intact = min(position + size, segment.preexisting_bytes), segment.intact
+    if not intact.start <= position <= intact.stop:
+        intact = range(position, position)
+    data, at = memoryview(segment.file.pread(max(end - intact.stop, 0), intact.stop)), 0
+    while at + HEADER_BYTES <= len(data):
+        batch_end = at + LOG_OVERHEAD_BYTES + _unpack_length(data, at)[0]
+        if batch_end > len(data):
+            break  # readers drop a batch that is cut short
+        if not has_valid_crc(data[at:batch_end]):
+            size = intact.stop + at - position
+            break
+        at = batch_end
+    segment.intact = range(intact.start, intact.stop + at)
+    if not size:
+        raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
+    return size
+
+
 def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
     """Check the CRC of the batch that a read begins with, if the read before began there too.
 
-    Records are served without being opened, and readers check them. One that cannot get past a
+    What breaks while this process runs is noticed by readers alone. One that cannot get past a
     batch asks for it again: then the log must say what is wrong. Raises CorruptLogError.
     """
     is_repeated, segment.last_read_position = segment.last_read_position == position, position
     if is_repeated and position != segment.crc_verified_position:
         if not has_valid_crc(segment.file.pread(size, position)):
-            raise segment.corrupt(NoBatchError(position, "the batch does not fit its CRC"))
+            raise segment.corrupt(NoBatchError(position, _WRONG_CRC))
         segment.crc_verified_position = position
 
 

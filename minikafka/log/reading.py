@@ -5,6 +5,7 @@ from operator import attrgetter
 
 from minikafka.log.batches import begins_with_batch
 from minikafka.log.integrity import (
+    intact_size,
     verified_aborted_transactions,
     verify_if_read_again,
     verify_preexisting,
@@ -78,9 +79,7 @@ class LogReader:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
         if offset >= max_offset or offset == end_offset:
             return NOTHING
-        segment = segments.active
-        if offset < segment.base_offset:
-            segment = segments.at(offset)
+        segment = segments.active if offset >= segments.active.base_offset else segments.at(offset)
         position, first_size, first_offset, _ = segment.find(offset)
         if not first_size:
             following = self._next_with_batch(segment, offset)
@@ -92,20 +91,20 @@ class LogReader:
             # Where no batch holds the offset, one before may be it, its base offset damaged.
             start = position if first_offset <= offset else 0
             self._verify(segment, start, position + first_size)
+        if position < segment.preexisting_bytes or segment is not segments.active:
             verify_if_read_again(segment, position, first_size)
         size = self._bytes_below(segment, max_offset) - position
         if size <= 0 or first_offset >= max_offset:
             return NOTHING
-        if size > max_bytes:
-            size = max_bytes
-            if first_size > max_bytes:
-                if not min_one_batch:
-                    return NOTHING
-                size = first_size
-            else:
-                size = _without_cut_batch(segment, position, size, max(first_size, min_bytes))
+        if first_size > max_bytes:
+            if not min_one_batch:
+                return NOTHING
+            size = first_size
+        elif size > max_bytes:
+            size = _without_cut_batch(segment, position, max_bytes, max(first_size, min_bytes))
         if position < segment.preexisting_bytes:
             self._verify(segment, position, position + size)
+            size = intact_size(segment, position, size)
         return LogRead(segment.file.region(position, size), size)
 
     def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:

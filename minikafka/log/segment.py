@@ -50,6 +50,7 @@ class Segment:
         "has_timestamps",
         "index_entries_max",
         "indexes_written",
+        "intact",
         "is_corruption_logged",
         "largest",
         "last_offset_limit",
@@ -92,6 +93,7 @@ class Segment:
         self.preexisting_bytes = size
         self.verified_from = self.verified_to = 0
         self.verified_next_offset = base_offset
+        self.intact = range(0)  # the positions of batches that were seen to fit their CRCs
         self.last_read_position = self.crc_verified_position = -1
         self.is_corruption_logged = False
         self.indexes_written = False
@@ -271,6 +273,7 @@ class Segment:
         self.size = position
         self.preexisting_bytes = min(self.preexisting_bytes, position)
         self.verified_from = self.verified_to = 0
+        self.intact = range(0)
         self.bytes_since_index_entry = 0
         self.roll_at = ROLL_TIME_UNKNOWN
         self.last_offset_limit = self.base_offset + MAX_RELATIVE_OFFSET

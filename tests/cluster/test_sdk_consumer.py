@@ -199,7 +199,7 @@ async def test_a_damaged_batch_is_told(own_broker: RunningBroker) -> None:
     bad[-3] ^= 1
     segment.write_bytes(data + good + bad)
     (own_broker.log_dir / ".kafka_cleanshutdown").write_text('{"version":0,"brokerEpoch":1}')
-    # Recovery would cut the batch off; a broker that skips it (clean marker) serves what it has.
+    # Recovery would cut the batch off; with the clean marker it is found when it is read.
     own_broker.start()
     async with Consumer(own_broker.bootstrap, "sdk-c8", start="earliest") as consumer:
         end = (await consumer.end_offsets([("sdk-c8", 0)]))[TopicPartition("sdk-c8", 0)]

@@ -17,7 +17,7 @@ from minikafka.log.compaction.compaction_pass import compact
 from minikafka.log.compaction.dirty_range import DirtySpan, dirty_span, is_due
 from minikafka.log.compaction.offset_map import OffsetMap
 from minikafka.log.directory import LogDirectory
-from minikafka.log.errors import CorruptLogError, LogChangedError, repair_hint
+from minikafka.log.errors import CorruptLogError, LogChangedError
 from minikafka.log.partition_log import PartitionLog
 from minikafka.records.errors import MissingExtraError
 from minikafka.replication.partition import Partition
@@ -191,8 +191,7 @@ class LogCleaner:
 
     def _mark_uncleanable(self, log: PartitionLog, error: Exception) -> None:
         self._uncleanable.add(log)
-        hint = f"; {repair_hint(log.directory)}" if isinstance(error, CorruptLogError) else ""
-        logger.error("%s-%d: not compacted any more: %s%s", log.topic, log.partition, error, hint)
+        logger.error("%s-%d: not compacted any more: %s", log.topic, log.partition, error)
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:

@@ -123,6 +123,8 @@ def test_recovery_begins_at_the_segment_of_the_recovery_point(
     else:
         assert again.log_end_offset == before["end"]
         assert again.recovery_point == min(recovery_point, 150)
+        data[-1] ^= 1  # or it could not be read
+        first.write_bytes(data)
         assert state(again)["producers"] == before["producers"]
 
 

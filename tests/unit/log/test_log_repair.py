@@ -1,8 +1,12 @@
 """Damage on disk: what recovery keeps of it, and how `minikafka storage repair` skips it."""
 
 import json
+import os
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
+from select import select
 from typing import Any
 
 import pytest
@@ -118,12 +122,51 @@ def test_the_directory_of_a_running_node_is_left_alone(folder: Path, capfd: Capt
     assert "stop its node first" in capfd.readouterr().err
 
 
+@pytest.mark.parametrize(("answer", "status"), [(b"y\n", 0), (b"\n", 1), (b"\x04", 1)])
+def test_a_person_is_asked_before_offsets_are_skipped(
+    folder: Path, answer: bytes, status: int
+) -> None:
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
+    damaged = (folder / FIRST).read_bytes()
+    keyboard, terminal = os.openpty()
+    os.write(keyboard, answer)
+    command = [sys.executable, "-m", "minikafka", "storage", "repair", str(folder)]
+    ended = subprocess.run(command, stdin=terminal, stdout=terminal, stderr=terminal, check=False)
+    shown = b""
+    while b"[y/N]" not in shown and select([keyboard], [], [], 30)[0]:
+        shown += os.read(keyboard, 4096)
+    os.close(keyboard)
+    os.close(terminal)
+    assert shown.index(b"offsets 3 to 5 are lost") < shown.index(b"for good? [y/N]")
+    assert ended.returncode == status
+    assert ((folder / FIRST).read_bytes() == damaged) == bool(status)
+
+
+@pytest.mark.parametrize("max_bytes", [SIZE, SIZE + 70, 2 * SIZE + 70, 10 * SIZE])
+def test_readers_get_all_before_a_broken_batch_and_never_that(folder: Path, max_bytes: int) -> None:
+    overwrite(folder / FIRST, 3 * SIZE - 3, b"!")
+    log = open_log(folder, clean=True)
+
+    def whole_batches_from(offset: int) -> int:
+        found = log.read(offset, max_bytes, max_offset=24, min_one_batch=True)
+        assert found.region is not None
+        found.region.release()
+        return found.size // SIZE
+
+    assert whole_batches_from(0) == min(max_bytes // SIZE, 2)
+    assert whole_batches_from(3) == 1
+    with pytest.raises(CorruptLogError, match=f"{FIRST}.*{2 * SIZE}.*CRC"):
+        whole_batches_from(6)
+    assert whole_batches_from(9) == 1
+    log.close()
+
+
 def test_a_reader_that_is_stuck_makes_the_log_name_the_way(
     folder: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
-    log = open_log(folder, clean=True)
+    log = open_log(folder)
     stored(log, 0)
+    overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
     with pytest.raises(CorruptLogError):
         read_repeatedly(lambda: log.read(3, SIZE, max_offset=24, min_one_batch=True))
     log.close()

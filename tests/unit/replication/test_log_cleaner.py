@@ -103,7 +103,7 @@ async def test_what_is_clean_is_left_alone(cleaning: Cleaning) -> None:
     assert log.segments.all == segments
 
 
-async def test_a_damaged_log_costs_one_line_and_the_others_go_on(
+async def test_a_damaged_log_is_reported_once_and_the_others_go_on(
     cleaning: Cleaning, caplog: pytest.LogCaptureFixture
 ) -> None:
     damaged, sound = cleaning.compacted("damaged", 9), cleaning.compacted("sound")
@@ -113,7 +113,8 @@ async def test_a_damaged_log_costs_one_line_and_the_others_go_on(
     path.write_bytes(data)
     for _ in range(3):
         await cleaning.wake()
-    (line,) = [found for found in caplog.records if found.levelno == logging.ERROR]
+    damage, line = [found for found in caplog.records if found.levelno == logging.ERROR]
+    assert "minikafka storage repair" in damage.getMessage()
     assert line.getMessage().startswith("damaged-0: not compacted any more: ")
     assert texts(sound) == ["1 key=1"]
     assert path.read_bytes() == data
