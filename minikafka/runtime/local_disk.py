@@ -93,7 +93,7 @@ class LocalDisk:
     """`Disk` by `os`; see the module. `name` names its threads.
 
     At most `open_files_max` descriptors are kept (default: the share of log files). In a lack of
-    descriptors it is the files of `lender` that give theirs back, if there is one.
+    descriptors it is the files of `lender` that give theirs back first.
     A disk that is not `durable` skips every fsync: for data that need not outlive the machine.
     """
 
@@ -109,7 +109,7 @@ class LocalDisk:
             open_files_max = descriptor_shares().log_files
 
         def free_descriptor() -> None:
-            self._open_files.lender.give_one_back()
+            self._open_files.free_descriptor()
 
         self._durable = durable
         self._flusher = _Thread(f"minikafka-{name}", free_descriptor)

@@ -29,7 +29,7 @@ InThread = Callable[..., Awaitable[None]]
 class OpenFiles:
     """The files that hold a descriptor now, and the thread that flushes them.
 
-    When the process has no descriptor left, a file of `lender` gives its own back.
+    When the process has no descriptor left, a file of `lender` gives its own back, or one of these.
     """
 
     __slots__ = ("_files", "_limit", "in_thread", "lender")
@@ -52,8 +52,12 @@ class OpenFiles:
             try:
                 return work(*arguments)
             except OSError as error:
-                if not (lacks_descriptors(error) and self.lender.give_one_back()):
+                if not (lacks_descriptors(error) and self.free_descriptor()):
                     raise
+
+    def free_descriptor(self) -> bool:
+        """The process has none left; False if no file can give its own back."""
+        return self.lender.give_one_back() or self.give_one_back()
 
     def give_one_back(self) -> bool:
         """Close one that has not been touched since the last round; False if none can be closed.

@@ -92,6 +92,43 @@ def test_a_lack_at_any_call_changes_nothing_but_the_time(
     assert calls > 10
 
 
+@pytest.mark.parametrize("calls", range(6))
+def test_the_first_append_after_a_start_is_whole_or_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, calls: int
+) -> None:
+    """The indexes are still on disk then, and an abort needs all three."""
+    log = opened(tmp_path, clean=False)
+    abort(log, 1, NOW_MS)
+    append(log, batch(producer=(2, 0, 0), transactional=True))
+    log.close()
+    log = opened(tmp_path, clean=True)
+    lack = Lack(monkeypatch, calls)
+    try:
+        append(log, marker(2, 0, committed=False))
+    except OSError:
+        lack.ends()
+        append(log, marker(2, 0, committed=False))
+    lack.ends()
+    active = log.segments.active
+    assert (len(headers(stored(log))), active.size) == (4, active.file.size)
+    assert [entry.producer_id for entry in active.transaction_index.entries()] == [1, 2]
+    log.close()
+
+
+def test_a_disk_whose_lender_has_no_open_file_uses_its_own(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As the metadata's disk of a node that is only a controller."""
+    disk = LocalDisk(lender=LocalDisk())
+    file = disk.open(f"{tmp_path}/log")
+    lack, real_close = Lack(monkeypatch, 0), os.close
+    monkeypatch.setattr(os, "close", lambda fd: (real_close(fd), lack.ends()))
+    disk.replace_atomically_now(f"{tmp_path}/quorum-state", b"voted")
+    assert lack.has_struck
+    assert (tmp_path / "quorum-state").read_bytes() == b"voted"
+    file.close()
+
+
 async def test_a_flush_waits_for_a_descriptor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
