@@ -3,7 +3,8 @@
     python -m bench.long_turns [--groups 100000] [--partitions 10000] [--segments 10000]
 
 The figure is the longest turn of the broker's loop in CPU time, so a busy machine changes little.
-It ends with 1 if one is above 100 ms. All groups are in one partition of `__consumer_offsets`.
+It ends with 1 if one is above 100 ms, other than a change of all partitions at once, which is one
+step (ADR 41). All groups are in one partition of `__consumer_offsets`.
 """
 
 import argparse
@@ -14,15 +15,19 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from harness.broker import free_port
 from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
 
 from bench.storage.traffic import produce_when_ready
 from minikafka.broker.banner import Addresses
 from minikafka.broker.process import run_broker
 from minikafka.protocol.messages import (
+    consumer_group_describe,
     create_topics,
+    delete_groups,
     delete_topics,
     describe_configs,
     describe_groups,
@@ -37,6 +42,7 @@ from minikafka.protocol.messages import (
     metadata,
     offset_commit,
     offset_fetch,
+    share_group_describe,
 )
 from minikafka.protocol.types import Message
 from minikafka.settings.broker import BrokerSettings
@@ -45,9 +51,10 @@ from minikafka.settings.presets import ALONE, DEV
 TARGET_MS = 100
 PERIOD_S = 8
 _TOPIC = 2
+_CLUSTER_ID = "bG9uZy10dXJucy1iZW5jaA"
 
 
-def serve(directory: str) -> int:
+def serve(directory: str, given: dict[str, str]) -> int:
     """A broker that prints its port, and then for each line on stdin its longest turn in ms."""
     longest_s = 0.0
 
@@ -72,6 +79,7 @@ def serve(directory: str) -> int:
 
     periodic = (
         "log.initial.task.delay.ms",
+        "metadata.log.max.snapshot.interval.ms",
         "log.retention.check.interval.ms",
         "log.flush.offset.checkpoint.interval.ms",
         "log.flush.start.offset.checkpoint.interval.ms",
@@ -81,24 +89,24 @@ def serve(directory: str) -> int:
     )
     own = {"listeners": "PLAINTEXT://127.0.0.1:0", "log.dirs": directory, "log.retention.ms": "-1"}
     values = {**ALONE, **DEV, **own, **dict.fromkeys(periodic, str(PERIOD_S * 1000))}
-    settings = BrokerSettings.parse(values)
-    return run_broker(settings, cluster_id=None, announce=announce, parent=os.getppid())
+    settings = BrokerSettings.parse(values | given)
+    return run_broker(settings, cluster_id=_CLUSTER_ID, announce=announce, parent=os.getppid())
 
 
 class Measured:
     """A broker's process, a client of it, and the figures so far."""
 
     def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
-        self._process = process
+        self.process = process
         self.peer = peer
         self.worst_ms = 0.0
 
     def _longest_turn_ms(self) -> float:
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
+        assert self.process.stdin is not None
+        assert self.process.stdout is not None
         self.peer.broker_ids()  # the turn before has ended
-        print(file=self._process.stdin, flush=True)
-        return float(self._process.stdout.readline())
+        print(file=self.process.stdin, flush=True)
+        return float(self.process.stdout.readline())
 
     def during(self, title: str, action: Callable[[], object]) -> None:
         """Print the longest turn while this happens."""
@@ -115,9 +123,9 @@ class Measured:
 
 
 @contextmanager
-def running(directory: str) -> Iterator[Measured]:
-    """A broker on this directory, stopped in order at the end."""
-    command = [sys.executable, "-m", "bench.long_turns", "--serve", directory]
+def running(directory: str, *settings: str) -> Iterator[Measured]:
+    """A broker on this directory, stopped in order at the end; `settings` are KEY=VALUE."""
+    command = [sys.executable, "-m", "bench.long_turns", "--serve", directory, *settings]
     with subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
@@ -142,15 +150,19 @@ def _pipelined(peer: Peer, requests: Iterable[Message], version: int) -> None:
         peer.receive()
 
 
-def _create(peer: Peer, names: Iterable[str], partitions: int, *configs: tuple[str, str]) -> None:
+def _create(
+    peer: Peer, names: Iterable[str], partitions: int, *configs: tuple[str, str], replicas: int = 1
+) -> None:
     given = [create_topics.CreatableTopicConfig(name=key, value=value) for key, value in configs]
     topics = [
         create_topics.CreatableTopic(
-            name=name, num_partitions=partitions, replication_factor=1, configs=given
+            name=name, num_partitions=partitions, replication_factor=replicas, configs=given
         )
         for name in names
     ]
-    peer.call(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=600_000), 7)
+    response = peer.call(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=600_000), 7)
+    if refused := [topic for topic in response.topics if topic.error_code]:
+        raise SystemExit(f"a topic is refused: {refused[0]}")
 
 
 def _search(topics: Iterable[str], timestamp: int) -> Message:
@@ -185,11 +197,20 @@ def many_groups(directory: str, count: int) -> float:
         broker.request("ListTransactions", list_transactions.ListTransactionsRequest(), 1)
         description = describe_groups.DescribeGroupsRequest(groups=ids)
         broker.request("DescribeGroups of all", description, 5)
+        modern = consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=ids)
+        broker.request("ConsumerGroupDescribe of all", modern, 1)
+        share = share_group_describe.ShareGroupDescribeRequest(group_ids=ids)
+        broker.request("ShareGroupDescribe of all", share, 1)
         groups = [offset_fetch.OffsetFetchRequestGroup(group_id=g, topics=None) for g in ids]
         broker.request("OffsetFetch of all", offset_fetch.OffsetFetchRequest(groups=groups), 8)
         broker.during("periodic work: expiry", lambda: time.sleep(2 * PERIOD_S))
         broker.request("DeleteTopics of what all have read", _deletion("t"), 5)
         broker.during("their offsets go", lambda: time.sleep(PERIOD_S))
+        _create(peer, ["t"], 1)
+        again = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
+        _pipelined(peer, again, 8)
+        deletion = delete_groups.DeleteGroupsRequest(groups_names=ids)
+        broker.request("DeleteGroups of all", deletion, 2)
         return broker.worst_ms
 
 
@@ -212,8 +233,41 @@ def many_partitions(directory: str, count: int) -> float:
         configs = describe_configs.DescribeConfigsRequest(resources=resources)
         broker.request("DescribeConfigs of all", configs, 4)
         broker.request("ListOffsets of all", _search(names, 1), 7)
-        broker.during("periodic work: retention, checkpoints", lambda: time.sleep(2 * PERIOD_S))
+        _create(broker.peer, ["a-change"], 1)
+        title = "periodic work: retention, checkpoints, a snapshot of the metadata"
+        broker.during(title, lambda: time.sleep(2 * PERIOD_S))
         return broker.worst_ms
+
+
+def changes_of_all(directory: str, count: int) -> float:
+    """One topic with as many partitions on two brokers, of which the measured is the controller."""
+    port = free_port()
+    voters = f"controller.quorum.voters=1@127.0.0.1:{port}", "controller.listener.names=CONTROLLER"
+    listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"
+    with running(f"{directory}/1", *voters, listeners) as broker:
+
+        def until_it_has_logs(log_count: int) -> None:
+            while len(list(Path(directory, "1").glob("t-*[0-9]/"))) != log_count:
+                time.sleep(1)
+
+        def create() -> None:
+            _create(broker.peer, ["t"], count, replicas=2)
+            until_it_has_logs(count)
+
+        def lose_other() -> None:
+            other.process.kill()
+            while len(broker.peer.broker_ids()) > 1:
+                time.sleep(0.2)
+
+        def delete() -> None:
+            broker.peer.call(_deletion("t"), 5)
+            until_it_has_logs(0)
+
+        with running(f"{directory}/2", *voters, "node.id=2", "process.roles=broker") as other:
+            broker.during("CreateTopics of them all", create)
+            broker.during("the other broker dies: all change their leader or ISR", lose_other)
+        broker.during("DeleteTopics of them all", delete)
+        return 0.0
 
 
 def many_segments(directory: str, count: int) -> float:
@@ -251,15 +305,22 @@ def main() -> int:
     parser.add_argument("--groups", type=int, default=100_000)
     parser.add_argument("--partitions", type=int, default=10_000)
     parser.add_argument("--segments", type=int, default=10_000)
-    parser.add_argument("--serve", help=argparse.SUPPRESS)
+    parser.add_argument("--changed-partitions", type=int, default=9_999)
+    parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
     asked = parser.parse_args()
     if asked.serve:
-        return serve(asked.serve)
+        directory, *settings = asked.serve
+        return serve(directory, dict(each.split("=", 1) for each in settings))
     worst_ms = 0.0
-    parts = {"groups": many_groups, "partitions": many_partitions, "segments": many_segments}
+    parts = {
+        "groups": many_groups,
+        "partitions": many_partitions,
+        "segments": many_segments,
+        "changed_partitions": changes_of_all,
+    }
     for name, part in parts.items():
         if count := getattr(asked, name):
-            print(f"{count:,} {name}", flush=True)
+            print(f"{count:,} {name.replace('_', ' ')}", flush=True)
             with TemporaryDirectory() as directory:
                 worst_ms = max(worst_ms, part(directory, count))
     return int(worst_ms > TARGET_MS)

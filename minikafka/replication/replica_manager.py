@@ -1,8 +1,8 @@
 """The partitions of this broker, and the role that it has in each.
 
 Roles come from the metadata, never from requests: `load` takes them at the start, `publish` with
-every committed change. New logs wait their turn in `storage.creation_queue`. What happens by age is
-in `storage.maintenance`.
+every committed change. Logs wait their turn in `storage.creation_queue` and `deletion_queue`. What
+happens by age is in `storage.maintenance`.
 
 An I/O error takes the log directory offline: its partitions are answered KAFKA_STORAGE_ERROR, the
 others go on (with one directory the owner ends the process, as Kafka does). A full disk does not:
@@ -31,6 +31,7 @@ from minikafka.replication.partition import Partition
 from minikafka.replication.purgatory import Purgatory
 from minikafka.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
 from minikafka.replication.storage.creation_queue import LogCreationQueue
+from minikafka.replication.storage.deletion_queue import LogDeletionQueue
 from minikafka.replication.storage.full_directories import FullDirectories
 from minikafka.replication.storage.log_manager import LogManager
 from minikafka.replication.storage.topic_configs import TopicConfigs
@@ -78,6 +79,7 @@ class ReplicaManager:
         self.log_manager = LogManager(
             settings=settings, directories=directories, wall_clock=wall_clock, random=random
         )
+        self._deleted = LogDeletionQueue(self.log_manager, self.directory_failed)
         self._full_directories = FullDirectories(self._room_again, self.directory_failed)
         # For the partitions that this broker leads.
         self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)
@@ -178,6 +180,7 @@ class ReplicaManager:
                 self._update_replica(found, index, partition)
             else:
                 self._delete_replica(name, found.topic_id, index)
+        self._deleted.run()
         if self._configs.publish(delta):
             for replica in self._by_name.values():
                 settings = self._configs.of(replica.topic)
@@ -192,6 +195,7 @@ class ReplicaManager:
         """Open or create the log of a replica, and serve it in the role that it has."""
         key, topic = (name, index), self._image.topics[name]
         image = topic.partitions[index]
+        self._deleted.finish(key)
         self._without_room.pop(key, None)  # a change of the metadata may come before there is room
         logs = self.log_manager
         directory = logs.directory_of(*key) or logs.choose_directory(*key, image)
@@ -246,12 +250,7 @@ class ReplicaManager:
         self.alter_log_dirs.cancel(topic, index)
         for not_served in (self._new.waiting, self._without_room, self._offline):
             not_served.pop(key, None)
-        directory = self.log_manager.directory_of(topic, index)
-        try:
-            self.log_manager.delete_log(topic, index, self._configs.of(topic))
-        except OSError as error:
-            assert directory is not None, "nothing was written"
-            self.directory_failed(directory, error)
+        self._deleted.waiting.setdefault(key, self._configs.of(topic))
 
     def _retire(self, partition: Partition) -> None:
         """End the work on a partition, and wake whoever waits for it: it is not served any more."""
@@ -323,6 +322,7 @@ class ReplicaManager:
     async def close(self, broker_epoch: int) -> None:
         """Close every log cleanly, then write the marker that says so, directory by directory."""
         self._new.waiting.clear()
+        self._deleted.finish_all()
         self._full_directories.close()
         self.alter_log_dirs.close()
         self.fetcher_manager.stop()

@@ -17,6 +17,7 @@ from minikafka.records.batch import read_header
 from minikafka.replication.fetched_partitions import FetchedPartitions
 from minikafka.replication.storage.creation_queue import LOGS_PER_TURN, LogCreationQueue
 from minikafka.runtime.clock import WallClock
+from minikafka.runtime.slices import slices_of
 
 IO_ERROR = OSError(5, "Input/output error")
 
@@ -92,6 +93,33 @@ async def test_what_is_deleted_before_its_turn_is_never_made(broker: Any) -> Non
         await asyncio.sleep(0)
     assert len(broker.replicas) == 0
     assert all(name.endswith("-delete") for name in names(broker))
+
+
+@pytest.mark.parametrize("then", ["time passes", "it is made anew", "the broker stops"])
+async def test_many_deleted_logs_go_in_slices(simulated: Any, then: str) -> None:
+    def left() -> set[str]:
+        found = simulated.disk.listdir(str(simulated.paths[0]))
+        return {name for name in found if name.startswith("wide-") and not name.endswith("-delete")}
+
+    count = LOGS_PER_TURN + 10
+    simulated.create("wide", count)
+    for _ in range(count):
+        await asyncio.sleep(0)
+    append(simulated.replicas.partition("wide", 0))
+    with slices_of(0):
+        simulated.commit(simulated.delete_records("wide"))
+    assert len(simulated.replicas) == 0
+    assert "wide-0" in left()
+    if then == "the broker stops":
+        await simulated.restart(clean=True)
+        assert not left()  # not even as a stray
+        return
+    if then == "it is made anew":
+        simulated.create("wide")
+        assert simulated.replicas.partition("wide", 0).log.log_end_offset == 0
+    for _ in range(count):
+        await asyncio.sleep(0)
+    assert left() == ({"wide-0"} if then == "it is made anew" else set())
 
 
 async def test_a_topic_made_anew_within_one_change_starts_empty(broker: Any) -> None:
