@@ -3,6 +3,7 @@ group: the queue's states are initialized at the share coordinator directly.
 """
 
 import asyncio
+import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from itertools import count
 from typing import Any, TypeVar
@@ -231,13 +232,15 @@ def _batches(messages: Any, said: Sequence[Said]) -> list[Any]:
 def queue_scenario(
     *, simulated: str | None = None, settings: Mapping[str, str] | None = None
 ) -> Callable[[Body], Callable[..., None]]:
-    """As `scenario`, of `async def body(queue, world)`."""
+    """As `scenario`, of `async def body(queue, world, ...)`."""
 
     def decorate(body: Body) -> Callable[..., None]:
-        async def with_queue(world: World) -> None:
+        async def with_queue(world: World, **fixtures: object) -> None:
             async with Queue(world.bootstrap, world.name) as queue:
-                await body(queue, world)
+                await body(queue, world, **fixtures)
 
+        _, *parameters = inspect.signature(body).parameters.values()
+        vars(with_queue)["__signature__"] = inspect.Signature(parameters)
         return scenario(simulated=simulated, settings={**SETTINGS, **(settings or {})})(with_queue)
 
     return decorate

@@ -3,13 +3,22 @@ faults that are not copied. In virtual time.
 """
 
 import asyncio
+import logging
+from functools import partial
 from random import Random
 from uuid import UUID
 
 from harness.share_worker import ACCEPT, RELEASE, queue_scenario, settled
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.share_fetch import FetchPartition, FetchTopic
+from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka.protocol.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    Subtopology,
+    Topology,
+)
 from minikafka_client import NewTopic, Producer, TopicPartition
 
 REPLICATED = {
@@ -323,3 +332,34 @@ async def test_no_number_in_a_request_is_trusted(queue, world):
         for each in worker.partitions:
             assert (each.error_code, each.acknowledge_error_code in (0, 42, 121)) == (0, True)
             assert all(0 <= r.first_offset <= r.last_offset < 210 for r in each.acquired_records)
+
+
+@queue_scenario(simulated="1")
+async def test_the_log_names_members_that_time_out(queue, world, caplog):
+    caplog.set_level(logging.INFO)
+    await queue.create()
+    await queue.ask(FindCoordinatorRequest(coordinator_keys=["any"]))
+    topology = Topology(subtopologies=[Subtopology(subtopology_id="0", source_topics=[queue.name])])
+    joins = (
+        ShareGroupHeartbeatRequest(
+            group_id="g", member_id="m", subscribed_topic_names=[queue.name]
+        ),
+        StreamsGroupHeartbeatRequest(
+            group_id="app",
+            member_id="m",
+            process_id="p",
+            rebalance_timeout_ms=100_000,
+            topology=topology,
+            active_tasks=[],
+            standby_tasks=[],
+            warmup_tasks=[],
+        ),
+    )
+    for join in joins:
+        await settled(partial(queue.ask, join), lambda response: not response.error_code)
+    await asyncio.sleep(60)
+    told = [line for line in caplog.messages if "its session has timed out" in line]
+    assert [line.partition(" at /")[0] for line in told] == [
+        "group g: member m",
+        "group app: member m",
+    ]
