@@ -180,3 +180,29 @@ def test_a_log_whose_last_known_commit_is_inside_of_a_batch() -> None:
         assert await returns_by_a_snapshot(nodes[0]), nodes[0].failure
 
     play("3+3", scenario)
+
+
+@pytest.mark.usefixtures("quiet")
+def test_a_broker_without_topics_keeps_its_quotas_from_a_foreign_snapshot() -> None:
+    async def scenario(nodes: list[BrokerNode]) -> None:
+        controller, old, new, _ = nodes
+        empty = controller.copy_files()
+        controller.start()
+        old.start()
+        await asyncio.sleep(2)
+        limits = {"producer_byte_rate": 1e6}
+        await administer(old, lambda admin: admin.alter_client_quotas({"user": "u"}, limits))
+        await asyncio.sleep(1)
+        old.crash(power=False)
+        controller.crash(power=False)
+        controller.replace_files(empty)
+        controller.configure(SHORT_LOG)
+        controller.start()
+        for _ in range(2):  # its second registration lies behind the old log's end
+            new.crash(power=False)
+            new.start()
+            await asyncio.sleep(15)
+        assert not await returns_by_a_snapshot(old)
+        assert "knows none of its" in str(old.failure)
+
+    play("1+3", scenario)
