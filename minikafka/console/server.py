@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
 from collections.abc import AsyncGenerator
@@ -36,6 +37,9 @@ _CONTENT_TYPES: Final = {
     ".svg": "image/svg+xml",
 }
 _BODY_MAX_BYTES: Final = 8 << 20
+_DOWNLOADS_AT_ONCE: Final = 2
+_WRITE_BYTES: Final = 256 << 10
+_WRITE_TIMEOUT_S: Final = 30
 
 
 class Console:
@@ -50,6 +54,7 @@ class Console:
         self._options = options
         self._token = options.token or (None if guards.is_loopback(options.host) else new_nonce())
         self._visits = Visits(options)
+        self._downloads = asyncio.Semaphore(_DOWNLOADS_AT_ONCE)
         self._director = None if breakable is None else Director(breakable)
         self._views = {**VIEWS, "about": self._about}
         self._changes = dict(CHANGES)
@@ -133,7 +138,8 @@ class Console:
             if is_change:
                 visit.readings.forget()
             if isinstance(result, AsyncGenerator):
-                return await _send_file(request, result)
+                async with self._downloads:  # each holds a record, for as long as its browser takes
+                    return await _send_file(request, result)
         return web.json_response(result)
 
     async def _about(self, visit: Visit, _: Arguments) -> Json:
@@ -163,14 +169,17 @@ async def _send_file(
 ) -> web.StreamResponse:
     """The next piece is read when the browser has taken the last one."""
     response = web.StreamResponse(headers={"Content-Disposition": "attachment"})
+    response.content_type = "application/octet-stream"
     async with aclosing(pieces):
-        first = await anext(pieces, b"")  # its failure can still be told
+        piece = await anext(pieces, None)  # its failure can still be told
         await response.prepare(request)
-        await response.write(first)
         try:
-            async for piece in pieces:
-                await response.write(piece)
-        except (Refusal, ClientError):
+            while piece is not None:
+                for start in range(0, len(piece), _WRITE_BYTES):
+                    async with asyncio.timeout(_WRITE_TIMEOUT_S):
+                        await response.write(piece[start : start + _WRITE_BYTES])
+                piece = await anext(pieces, None)
+        except (Refusal, ClientError, TimeoutError, ConnectionError):
             # Broken off, so that the browser does not keep a part for the whole.
             if request.transport is not None:
                 request.transport.abort()

@@ -53,13 +53,17 @@ class Record(NamedTuple):
     headers: Headers = _NO_HEADERS
 
 
-def decode_records(batch: Buffer, limit_bytes: int = DECOMPRESSED_LIMIT_BYTES) -> list[Record]:
+def decode_records(
+    batch: Buffer, limit_bytes: int = DECOMPRESSED_LIMIT_BYTES, *, limit_count: int | None = None
+) -> list[Record]:
     """The records of one whole batch, control records too; its CRC is not looked at.
 
-    `limit_bytes` bounds the decompressed body. Raises CorruptRecordError (DecompressionLimitError)
-    when the batch does not hold what its header promises, MissingExtraError.
+    `limit_bytes` bounds the decompressed body, and `limit_count` its records and headers together,
+    which take up to thirty times their bytes as objects. Raises CorruptRecordError
+    (DecompressionLimitError), also when the batch does not hold what its header promises, and
+    MissingExtraError.
     """
-    return decode_records_as(Record, (), batch, limit_bytes)
+    return decode_records_as(Record, (), batch, limit_bytes, limit_count)
 
 
 def decode_records_as(
@@ -67,6 +71,7 @@ def decode_records_as(
     prefix: tuple[object, ...],
     batch: Buffer,
     limit_bytes: int = DECOMPRESSED_LIMIT_BYTES,
+    limit_count: int | None = None,
 ) -> list[R]:
     """As `decode_records`, into named tuples that have `prefix` before the fields of `Record`."""
     if len(batch) < HEADER_BYTES:
@@ -80,9 +85,30 @@ def decode_records_as(
     if header.record_count < 0:
         raise CorruptRecordError("malformed record: negative number of records")
     try:
+        if limit_count is not None and _holds_more(data, header.record_count, limit_count):
+            raise CorruptRecordError(f"more than {limit_count} records and headers")
         return _decode(kind, prefix, data, header)
     except (MalformedRecordError, IndexError) as error:
         raise CorruptRecordError(f"malformed record: {error}") from error
+
+
+def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
+    """Whether a body has more records and headers than this. MalformedRecordError, IndexError."""
+    if len(data) <= 2 * limit:  # the smallest of them, a header, has two bytes
+        return False
+    count, start = record_count, 0
+    for _ in range(record_count):
+        if count > limit:
+            break
+        length, at = read_varint(data, start)
+        start = at + length
+        _, at = read_varlong(data, at + 1)
+        _, at = read_varint(data, at)
+        for _field in ("key", "value"):
+            length, at = read_varint(data, at)
+            at += max(length, 0)
+        count += _read_header_count(data, at)[0]
+    return count > limit
 
 
 def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much as a field

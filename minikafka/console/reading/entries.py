@@ -13,6 +13,7 @@ from minikafka.records.record import Record, decode_records
 from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredBatch, TopicPartition
 
 _DECOMPRESSED_MAX_BYTES: Final = 64 << 20
+_RECORDS_AND_HEADERS_MAX: Final = 300_000
 _KEPT_BYTES: Final = 32 << 10
 """Of a key or value in a list: enough to decode most, so that their beginning can be shown."""
 _KEPT_HEADERS: Final = 8
@@ -42,13 +43,18 @@ class Entry(NamedTuple):
         return self._replace(record=Record(offset, timestamp, key, value, kept))
 
 
-def entries_of(place: TopicPartition, batch: StoredBatch) -> Iterator[Entry]:
-    """Raises CorruptData, also if the batch's codec is not installed."""
+def entries_of(
+    place: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
+) -> Iterator[Entry]:
+    """Raises CorruptData, also if the batch is too large or its codec is not installed."""
     try:
-        records = decode_records(batch.data, _DECOMPRESSED_MAX_BYTES)
+        records = decode_records(
+            batch.data, _DECOMPRESSED_MAX_BYTES, limit_count=_RECORDS_AND_HEADERS_MAX
+        )
     except (CorruptRecordError, MissingExtraError) as error:
-        raise CorruptData(f"the batch at offset {batch.header.base_offset}: {error}") from error
-    for record in records:
+        text = f"the batch at offset {batch.header.base_offset}: {error.message or error}"
+        raise CorruptData(text) from error
+    for record in records if is_forward else reversed(records):
         sizes = len(record.key or b""), len(record.value or b"")
         yield Entry(place, record, batch.header, batch.kind, sizes, len(record.headers))
 

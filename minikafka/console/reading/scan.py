@@ -72,19 +72,22 @@ class Scan:
         self._readers = [_Reader(s, Stretch(s.place, s.start, s.end), self._share) for s in filled]
         self._read_bytes = 0
         self._now_s = asyncio.get_running_loop().time
+        self._until_s = 0.0
 
     async def run(self) -> list[Entry]:
         """The records, shortened; fewer than a page if its bytes or its time are used up."""
         page: list[Entry] = []
-        until_s = self._now_s() + _LONGEST_S
+        self._until_s = self._now_s() + _LONGEST_S
         while len(page) < PAGE_RECORDS:
             due = [each for each in self._readers if not each.found and each.unread.length]
-            is_spent = self._read_bytes > _PAGE_BYTES or self._now_s() > until_s
+            is_spent = self._is_spent()
             if due and is_spent and page and not self._search:
                 break  # what is still to be read may be the next in time
             if due and not (self._search and is_spent):
                 for reader in due:
                     await self._fill(reader)
+                    if self._search and self._is_spent():
+                        break
             elif ready := [each for each in self._readers if each.found]:
                 choose = min if self._is_forward else max
                 page.append(
@@ -95,6 +98,9 @@ class Scan:
         for reader in self._readers:
             self._move(reader.stretch, reader)
         return page
+
+    def _is_spent(self) -> bool:
+        return self._read_bytes > _PAGE_BYTES or self._now_s() > self._until_s
 
     def _move(self, stretch: Stretch, reader: _Reader) -> None:
         if reader.found:
@@ -134,21 +140,31 @@ class Scan:
         """Keep the reader's share of what matches; if that is all of it, go on at `beyond`."""
         unread, is_forward = reader.unread, self._is_forward
         for batch in batches:
-            try:
-                entries = list(entries_of(unread.place, batch))
-            except CorruptData as error:
-                self._survey.miss(partition_name(unread.place), error)
-                continue
-            for entry in entries if is_forward else reversed(entries):
+            if self._fills_share(reader, batch):
+                return
+            if (header := batch.header).codec:
+                # One fetch can bring a hundred batches, each of which inflates to the limit.
+                await yield_to_loop()
+                if self._search and self._now_s() > self._until_s:
+                    beyond = header.next_offset if is_forward else header.base_offset
+                    break
+        unread.advance(beyond, is_forward=is_forward)
+
+    def _fills_share(self, reader: _Reader, batch: StoredBatch) -> bool:
+        """Keep what matches; returns whether the reader has its share, and then goes on there."""
+        unread, is_forward = reader.unread, self._is_forward
+        try:
+            for entry in entries_of(unread.place, batch, is_forward=is_forward):
                 offset = entry.record.offset
                 if unread.start <= offset < unread.end and self._matches(entry):
                     reader.found.append(entry.shortened())
                     if len(reader.found) >= self._share:
                         unread.advance(offset + is_forward, is_forward=is_forward)
-                        return
-            if batch.header.codec:
-                await yield_to_loop()
-        unread.advance(beyond, is_forward=is_forward)
+                        return True
+        except CorruptData as error:
+            # As text: the error's traceback holds the inflated batch.
+            self._survey.miss(partition_name(unread.place), str(error))
+        return False
 
     def _matches(self, entry: Entry) -> bool:
         return not self._search or entry.contains(self._search)

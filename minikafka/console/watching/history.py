@@ -19,6 +19,8 @@ _POINTS: Final = 300
 _POINT_EVERY_MS: Final = 1900
 _HAPPENINGS: Final = 200
 _HAPPENINGS_SHOWN: Final = 60
+_SUBJECTS: Final = 100_000
+"""Of all happenings together: one of them may name every partition of the cluster."""
 _GAP_MS: Final = 10_000
 """So much later than it was due, a reading shows that nobody was watching."""
 
@@ -89,13 +91,17 @@ class Happening(NamedTuple):
     why: str = ""
     subjects: Mapping[str, Sequence[str]] = {}
 
+    def subject_count(self) -> int:
+        """Of all topics."""
+        return sum(map(len, self.subjects.values()))
+
     def told(self, topic: str | None) -> str:
         """The text, about one topic or about all; the user's own come before Kafka's."""
         if not self.subjects:
             return self.text
         topics = [topic] if topic else nsmallest(_NAMED, self.subjects, key=_own_first)
         names = [name for each in topics for name in self.subjects[each][:_NAMED]]
-        count = len(self.subjects[topic]) if topic else sum(map(len, self.subjects.values()))
+        count = len(self.subjects[topic]) if topic else self.subject_count()
         return self.text.format(some_of(names, count))
 
 
@@ -114,7 +120,8 @@ class Timeline:
 
     def __init__(self) -> None:
         self.count = 0
-        self._entries: deque[tuple[int, int, Happening]] = deque(maxlen=_HAPPENINGS)
+        self._entries: deque[tuple[int, int, Happening]] = deque()
+        self._subject_count = 0
         self._looked_at_ms: int | None = None
 
     def look(self, at_ms: int, found: Iterable[Happening], every_s: float = 0) -> None:
@@ -130,9 +137,13 @@ class Timeline:
             self.add(at_ms, happening)
 
     def add(self, at_ms: int, happening: Happening) -> None:
-        """Add one."""
+        """Add one; the oldest make room."""
         self.count += 1
-        self._entries.append((self.count, at_ms, happening))
+        self._subject_count += happening.subject_count()
+        entries = self._entries
+        while entries and (len(entries) >= _HAPPENINGS or self._subject_count > _SUBJECTS):
+            self._subject_count -= entries.popleft()[2].subject_count()
+        entries.append((self.count, at_ms, happening))
 
     def shown(self, topic: str | None = None, after: int = 0) -> list[Json]:
         """The newest first: all or those that concern a topic, since `count` was `after`."""

@@ -68,6 +68,27 @@ def test_fault_5_a_large_record_is_cut_and_whole_as_a_file(console, topic, produ
     assert console.download("record/part", **place, part="value") == value
 
 
+def test_a_download_is_never_a_page(console, topic, producer):
+    name = topic()
+    producer.send(name, b"<!doctype html><script>1</script>")
+    for path in ("record/part?partition=0&offset=0&part=value", "records/export?places=0:0"):
+        headers = console.request("GET", f"/api/{path}&name={name}", {}).headers
+        assert headers["Content-Type"] == "application/octet-stream"
+        assert headers["Content-Disposition"] == "attachment"
+        assert headers["X-Content-Type-Options"] == "nosniff"
+
+
+def test_a_batch_of_countless_headers_is_named_and_passed_over(console, topic, shared_broker):
+    name = topic(configs="max.message.bytes=6000000")
+    with connect(Producer, shared_broker.bootstrap, compression="gzip") as producer:
+        for headers in ([], [("", None)] * 300_001, []):
+            producer.send(name, b"v", headers=headers)
+    for order in ("", "oldest"):
+        page = console.get("records", name=name, order=order)
+        assert {each["offset"] for each in page["records"]} == {"0", "2"}
+        assert "at offset 1: more than 300000 records and headers" in page["missing"][0]
+
+
 def test_fault_6_a_search_is_bounded_and_goes_on(console, topic, shared_broker):
     name = topic()
     with connect(Producer, shared_broker.bootstrap) as producer:
@@ -107,9 +128,11 @@ async def test_fault_10_each_record_is_decoded_or_falls_back_alone(shared_broker
         ]
         for value in values:
             await producer.send(name, value)
-        options = ConsoleOptions(shared_broker.bootstrap, schema_registry=registry.url)
+        url = registry.url.replace("://", "://ann:her-secret@")
+        options = ConsoleOptions(shared_broker.bootstrap, schema_registry=url)
         with ConsoleThread(options) as running:
             found = await in_thread(lambda: everything(Visitor(running.url), name, order="oldest"))
+    assert "her-secret" not in json.dumps(found)
     good, broken, unknown, protobuf, plain = (each["value"] for each in found)
     assert (json.loads(good["text"]), good["as"]) == ({"id": 2**62 + 1}, "Avro, schema 1")
     assert (broken["as"], broken["note"][:25]) == ("hex", "Not decoded with schema 1")
