@@ -10,10 +10,13 @@ from playwright.sync_api import Browser, Page
 from minikafka.console import open_console
 from minikafka.testing import Cluster
 
+PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_000}
+"""No test here kills a broker, and a slow machine must not look as if one had."""
+
 
 @pytest.fixture(scope="package")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(3) as started, shop(started):
+    with Cluster(3, config=PATIENT) as started, shop(started):
         yield started
 
 

@@ -44,6 +44,45 @@ def test_things_move_while_focus_selection_and_scroll_stay(page, url):
     assert page.evaluate(state) == ["billing", "Partition 1", True]
 
 
+def test_focus_stays_when_a_notice_comes_and_goes(page, url):
+    for name, link in (("topics", "orders"), ("topic", "billing"), ("group", "orders-0")):
+        visit(page, url, name)
+        page.get_by_role("link", name=link, exact=True).focus()
+        page.route("**/api/**", lambda route: route.abort())
+        expect(page.get_by_role("alert")).to_contain_text("The console does not answer")
+        assert page.evaluate("document.activeElement.textContent") == link
+        page.unroute_all(behavior="wait")
+        expect(page.get_by_role("alert")).to_have_count(0)
+        assert page.evaluate("document.activeElement.textContent") == link
+
+
+def test_a_page_that_is_hidden_for_long_rests_until_it_is_seen(page, url):
+    # A headless page is never hidden by itself.
+    hide = """hidden => {
+        Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"));
+    }"""
+    count = """() => {
+        const fetchIt = fetch;
+        window.asked = 0;
+        window.fetch = (...words) => (window.asked++, fetchIt(...words));
+    }"""
+    page.clock.install()
+    visit(page, url, "transactions")
+    page.evaluate(count)
+    page.evaluate(hide, True)
+    with page.expect_request("**/api/transactions"):
+        page.clock.fast_forward("01:00")
+    page.clock.fast_forward("15:00")
+    asked = page.evaluate("asked")
+    for _ in range(5):
+        page.clock.fast_forward("01:00")
+    assert page.evaluate("asked") == asked
+    with page.expect_request("**/api/transactions"):
+        page.evaluate(hide, False)
+        page.clock.fast_forward("01:00")
+
+
 def test_a_topics_life_by_keyboard(page, url, cluster):
     page.goto(f"{url}#/topics")
     page.get_by_role("button", name="New topic").press("Enter")
@@ -167,6 +206,7 @@ def test_the_first_scene(page, url, cluster):
     page.locator(".story button").press("Enter")
     expect(page.locator(".mark.high")).to_have_text("high watermark1")
     expect(page.locator("tbody")).to_contain_text("acknowledgedhas read it")
+    expect(page.get_by_role("button", name="Finish")).to_be_focused()
     page.keyboard.press("Enter")
     expect(page.get_by_role("link", name="Free play")).to_be_visible()
     assert "what-if" not in cluster.topics()

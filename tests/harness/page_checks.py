@@ -23,7 +23,7 @@ def install() -> None:
             "--no-audit",
             "--no-fund",
             "--no-update-notifier",
-            "--silent",
+            "--loglevel=error",
         )
         npm(["install", "--prefix", str(HOME), *quietly, *TOOLS], check=True)
         done.write_text(wanted)

@@ -107,6 +107,7 @@ type RecordPage = Told & {
 type GroupRow = { id: string; type: string; state: string };
 type Member = {
   id: string;
+  name: string;
   client: string;
   host: string;
   instance: string | null;

@@ -27,6 +27,7 @@ async def overview(visit: Visit, _: Arguments) -> Json:
     """All that the metadata tells, which is quick however large the cluster is."""
     topology = await visit.topology()
     error = topology.quorum_error
+    why = str(error).removeprefix("quorum: ")
     return {
         "id": topology.cluster_id,
         "brokers": describe_brokers(visit, topology),
@@ -36,7 +37,7 @@ async def overview(visit: Visit, _: Arguments) -> Json:
         "underReplicated": sum(map(is_under_replicated, topology.partitions.values())),
         "offline": topology.leader_counts[-1],
         "timeline": visit.history.timeline.shown(),
-        "missing": [] if error is None else [f"The quorum is not known: {error}"],
+        "missing": [] if error is None else [f"The quorum is not known: {why}"],
     }
 
 

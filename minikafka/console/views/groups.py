@@ -8,7 +8,7 @@ from typing import Final
 
 from minikafka.console.asking import Arguments, Json, Refusal, long
 from minikafka.console.watching.readings import Question
-from minikafka.console.watching.rebalances import GroupHistory
+from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.visit import Visit, sentences
 from minikafka.operations import GroupLag, group_lags, list_groups
 from minikafka.operations.topics import partition_name
@@ -73,16 +73,17 @@ async def single(visit: Visit, arguments: Arguments) -> Json:
     question = Question(("group", name), ask, lambda found: max(0.3, _cost_s(found[0])))
     found, missing = await visit.readings.get(question)
     group, partitions = found.group, found.partitions
+    names = member_names(group.members)
     owners: dict[TopicPartition, list[str]] = {}
     for member in group.members:
         for owned in member.assignment:
-            owners.setdefault(owned, []).append(member.client_id)
+            owners.setdefault(owned, []).append(names[member.member_id])
     shown, place = arguments.page_of(partitions)
     return {
         "type": found.group_type or await _listed_type(visit, name),
         "state": group.state,
         "assignor": group.protocol,
-        "members": [_member(each) for each in sorted(group.members)[:_MEMBERS_SHOWN]],
+        "members": [_member(m, names[m.member_id]) for m in sorted(group.members)[:_MEMBERS_SHOWN]],
         "memberCount": len(group.members),
         "topics": sorted({each.place.topic for each in partitions}),
         "rows": [
@@ -109,11 +110,12 @@ async def _listed_type(visit: Visit, name: str) -> str:
     return next((each.group_type or "classic" for each in groups if each.group_id == name), "")
 
 
-def _member(member: MemberDescription) -> Json:
+def _member(member: MemberDescription, name: str) -> Json:
     return {
         "id": member.member_id,
+        "name": name,
         "client": member.client_id,
-        "host": member.client_host,
+        "host": member.client_host.removeprefix("/"),  # Java's way to write an address
         "instance": member.instance_id,
         "owns": [partition_name(each) for each in sorted(member.assignment)[:_OWNED_SHOWN]],
         "ownsCount": len(member.assignment),

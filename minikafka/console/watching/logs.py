@@ -122,7 +122,8 @@ def sizes_question(visit: Visit) -> Question[Sizes]:
             for directory in own
             for place, replica in directory.replicas.items()
         }
-        visit.history.bytes.add(visit.now_ms(), replicas, every_s)
+        if directories:  # else the brokers tell no sizes, which is not a growth of 0
+            visit.history.bytes.add(visit.now_ms(), replicas, every_s)
         brokers = Counter(dict.fromkeys(directories, 0))
         for (broker, _), size_bytes in replicas.items():
             brokers[broker] += size_bytes

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from minikafka.console.watching.history import Happening, Series, Timeline, some_of
@@ -21,6 +22,7 @@ _STATES: Final = {
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
 """In these states the coordinator of a classic group does not tell who owns what."""
 _MEMBERS_TOLD: Final = 20
+_ID_CHARACTERS: Final = 6
 
 
 class GroupHistory:
@@ -44,7 +46,7 @@ class GroupHistory:
     def _steps(
         self, old: GroupDescription, new: GroupDescription, owned: dict[str, list[str]]
     ) -> Iterator[Happening]:
-        before, now = ({m.member_id: _name(m) for m in each.members} for each in (old, new))
+        before, now = member_names(old.members), member_names(new.members)
         if left := [name for member, name in before.items() if member not in now]:
             why = "It has said goodbye, or its session has timed out."
             yield Happening("warn", f"Left: {some_of(left)}.", why)
@@ -61,5 +63,11 @@ class GroupHistory:
             yield state._replace(tone="good")
 
 
-def _name(member: MemberDescription) -> str:
-    return member.instance_id or member.client_id or member.member_id
+def member_names(members: Iterable[MemberDescription]) -> dict[str, str]:
+    """By member id. Most clients have one default client id, so the member id's end is added."""
+    names = {m.member_id: m.instance_id or m.client_id or m.member_id for m in members}
+    counts = Counter(names.values())
+    return {
+        member: name if counts[name] == 1 else f"{name} (…{member[-_ID_CHARACTERS:]})"
+        for member, name in names.items()
+    }

@@ -97,7 +97,7 @@ def test_without_a_page_it_has_no_connection_and_a_scene_ends(three):
 def test_up_starts_it_along_and_no_credential_reaches_the_page():
     words = "up --security scram-sha-512 --user ann=her-secret --brokers 1 --port 0 --console"
     command = [sys.executable, "-m", "minikafka.cli.main", *words.split()]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as up:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as up:
         try:
             ready = json.loads(up.stdout.readline())
             console = Visitor(ready["console"])
@@ -113,4 +113,5 @@ def test_up_starts_it_along_and_no_credential_reaches_the_page():
             assert b"-secret" not in b"".join(told)
         finally:
             up.terminate()
+        assert f"the console is at {ready['console']}" in up.stderr.read()
     assert up.returncode == 0

@@ -1,6 +1,7 @@
 """The Chromium on the PATH, driven by Playwright. `python -m` on this module installs it."""
 
 import shutil
+import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -63,5 +64,5 @@ def window(browser: Browser, **options: Any) -> Iterator[Page]:
 if __name__ == "__main__" and executable() is None:
     try:
         install_packages(["chromium"])
-    except RuntimeError as error:
-        sys.exit(str(error))
+    except (RuntimeError, subprocess.CalledProcessError) as error:
+        sys.exit(f"make browser needs Chromium: {error}")

@@ -1,6 +1,8 @@
 """What the console remembers is bounded, and says where nobody was watching."""
 
 from minikafka.console.watching.history import Happening, Rate, Recent, Series, Timeline
+from minikafka.console.watching.rebalances import GroupHistory
+from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
 
 def test_a_series_is_bounded_and_ends_in_the_present():
@@ -46,3 +48,27 @@ def test_what_was_not_used_for_longest_is_dropped():
     for key in "abac":
         recent.get(key, key.upper)
     assert [recent.get(key, str) for key in "acb"] == ["A", "C", ""]
+
+
+def test_a_timeline_keeps_fewer_events_if_they_name_very_many_partitions():
+    timeline, subjects = Timeline(), {"wide": ["wide-0"] * 30_000}
+    for at_ms in range(10):
+        timeline.add(at_ms, Happening("bad", "No leader for {}.", "", subjects))
+    assert [each["at"] for each in timeline.shown()] == [9, 8, 7]
+    for at_ms in range(200):
+        timeline.add(at_ms, Happening("info", "Topic created: {}.", "", {"a": ["a"]}))
+    assert timeline.shown("wide") == []
+
+
+def test_members_with_one_client_id_are_told_apart():
+    history, place = GroupHistory(), TopicPartition("t", 0)
+    for owner in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb"):
+        members = [
+            MemberDescription(each, None, "rdkafka", "/::1", [place] * (each == owner))
+            for each in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb")
+        ]
+        history.look(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
+    assert [each["text"] for each in history.timeline.shown()] == [
+        "rdkafka (…bbbbbb) was given t-0.",
+        "rdkafka (…aaaaaa) gave up t-0.",
+    ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sys
 from argparse import Namespace
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -54,6 +55,8 @@ def run_with_faults(
             _listen(cluster, http_port) as api,
             _console(cluster, console_port) if has_console else nullcontext() as url,
         ):
+            if url:  # for people; programs find it in the line of JSON
+                print(f"minikafka: the console is at {url}", file=sys.stderr)
             asyncio.run(_serve(api, parent, {"console": url} if url else {}))
     except ValueError as error:
         raise UsageError(str(error)) from error

@@ -43,6 +43,10 @@ export function patch(parent, wanted) {
   wanted.forEach((tree, index) => {
     const node = nodes.get(needed[index]) ?? create(tree, parent);
     update(node, tree);
+    // An element that is moved loses focus and selection, so it is the text that gives way.
+    if (node instanceof Element && node.parentNode) {
+      while (next instanceof Text) next = next.nextSibling;
+    }
     if (node === next) next = node.nextSibling;
     else parent.insertBefore(node, next);
   });

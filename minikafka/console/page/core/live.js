@@ -10,16 +10,23 @@ import { get, messageOf } from "./server.js";
 /** @typedef {Live<unknown> & { subject: string, stop: AbortController, wake: () => void }} Feed */
 
 const RETRY_MS = 2000;
+/** So long a hidden page goes on asking: who comes back from the editor wants to see what has
+ * happened, but a tab that is forgotten must not burden the brokers for days. */
+const HIDDEN_MS = 15 * 60_000;
 /** @type {Map<string, Feed>} */
 const feeds = new Map();
 /** @type {Set<string>} */
 const named = new Set();
 let draw = () => {};
 let isDue = false;
+let lastSeenAt = Date.now();
 
 /** @param {() => void} drawPage */
 export function start(drawPage) {
   draw = drawPage;
+  document.addEventListener("visibilitychange", () => {
+    lastSeenAt = Date.now();
+  });
   redraw();
 }
 
@@ -89,7 +96,14 @@ async function run(feed, everyMs, ask) {
     const timer = Number.isFinite(waitMs) ? setTimeout(feed.wake, waitMs) : undefined;
     await woken;
     clearTimeout(timer);
+    if (document.hidden && Date.now() - lastSeenAt > HIDDEN_MS) await seenAgain();
   }
+}
+
+function seenAgain() {
+  return new Promise((resolve) => {
+    document.addEventListener("visibilitychange", resolve, { once: true });
+  });
 }
 
 /** What this console can do. Asking for it also tells the server that a page is open.

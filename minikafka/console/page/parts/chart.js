@@ -34,10 +34,11 @@ export function chart(label, points, format) {
 
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };
   const figure = h("strong", null, latest === null ? "–" : format(latest));
+  const most = points.length > 0 && `peak ${format(peak)}`;
   return h(
     "figure.chart",
     { key: label },
-    h("figcaption", null, h("span", null, label), h("span", null, `peak ${format(peak)}`)),
+    h("figcaption", null, h("span", null, label), h("span", null, most)),
     figure,
     h("div.plot", null, h("svg", frame, shapes), gaps),
     h("div.axis", null, h("span", null, time(start)), h("span", null, time(end))),

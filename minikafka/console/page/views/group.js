@@ -75,13 +75,13 @@ function details(group) {
 /** @param {GroupView} group */
 function members(group) {
   return table(
-    ["Client", "Owns"],
-    group.members.map(({ id, client, host, instance, owns, ownsCount }) => {
+    ["Member", "Owns"],
+    group.members.map(({ id, name, client, host, instance, owns, ownsCount }) => {
       const chips = owns.map((place) => h("span.badge.plain.arrives", { key: place }, place));
       const more = ownsCount > owns.length && `and ${count(ownsCount - owns.length)} more`;
-      const origin = h("p.muted", null, [instance, host].filter(Boolean).join(" · "));
+      const origin = h("p.muted", null, [instance && client, host].filter(Boolean).join(" · "));
       const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "nothing"));
-      return [id, [h("span", { title: id }, client), origin], owned];
+      return [id, [h("span", { title: id }, name), origin], owned];
     }),
     "The group has no members now.",
   );
