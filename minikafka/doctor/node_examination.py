@@ -10,11 +10,11 @@ from minikafka.broker.configuration import Loaded, load
 from minikafka.broker.configuration_files import read_properties
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
-from minikafka.doctor.judging.host import judge_closed_port, judge_host
+from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.observations import Address, Host, Visit, Voter
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, knock, visit_all
+from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, as_client, knock, visit_all
 from minikafka.quorum.storage import OwnAddress
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
@@ -67,6 +67,11 @@ async def examine_node(
         # Whatever has been found so far is the cause of that.
         closed = [] if report.findings else [judge_closed_port(host, door)]
         return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
+    if door is not None and host.process is None:
+        plainly = as_client(ClientConfig.of(str(door.address), {}).security, timeout_s)
+        (visit,) = (await visit_all([door.address], plainly)).values()
+        if taken := list(judge_own_port(host, visit)):
+            return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node does not run."])
     bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
         why = "name a broker with -b, and a client's settings for TLS and SASL with -F"

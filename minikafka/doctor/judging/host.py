@@ -10,7 +10,7 @@ from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.retention import is_nearly_full
 from minikafka.doctor.judging.way import obstacle_text
 from minikafka.doctor.judging.wording import counted, named, size, some
-from minikafka.doctor.observations import Directory, Host, Visit
+from minikafka.doctor.observations import Directory, Host, Obstacle, Visit
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
@@ -56,6 +56,17 @@ def judge_closed_port(host: Host, visit: Visit) -> Finding:
     return Finding("not-running", f"The node does not run: {problem}", remedy, at)
 
 
+def judge_own_port(host: Host, visit: Visit) -> Iterator[Finding]:
+    """Whether another program has a port of the node's listeners."""
+    if host.process is None and visit.obstacle in (Obstacle.WEB_SERVER, Obstacle.NOT_KAFKA):
+        yield Finding(
+            "port-taken",
+            f"The node cannot listen at {visit.address}, where {obstacle_text(visit)}.",
+            "Stop that program (`ss -ltnp` names it), or give the listener another port.",
+            (str(visit.address),),
+        )
+
+
 def _access(host: Host, directory: Directory) -> Iterator[Finding]:
     path = directory.path
     if directory.is_read_only:
@@ -87,7 +98,7 @@ def _access(host: Host, directory: Directory) -> Iterator[Finding]:
         yield Finding(
             "directory-damaged",
             f"The log directory {path} cannot be used: {directory.damage}.",
-            "Check log.dirs, or put the directory back from a backup.",
+            "Check log.dirs and that its disk is mounted, or put the directory back from a backup.",
             (path,),
         )
 

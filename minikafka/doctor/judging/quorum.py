@@ -6,15 +6,22 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of
+from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of, judge_own_port
 from minikafka.doctor.judging.way import obstacle_text
-from minikafka.doctor.observations import ANOTHER_NODE, Host, Visit, Voter
+from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Visit, Voter
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
 _NO_MAJORITY: Final = (
     "There is no majority of the voters, without which a node keeps its port closed"
+)
+_OF_SECURITY: Final = (
+    Obstacle.WANTS_TLS,
+    Obstacle.WANTS_NO_TLS,
+    Obstacle.TLS_FAILED,
+    Obstacle.WANTS_LOGIN,
+    Obstacle.LOGIN_FAILED,
 )
 
 
@@ -31,7 +38,9 @@ def judge_quorum(
         trouble = _trouble(voter.visit, voter.node_id, cluster_id)
         if trouble is None:
             has_leader |= voter.visit.leader_id >= 0
-        elif not voter.is_own or host.process is not None:
+        elif voter.is_own and host.process is None:
+            yield from judge_own_port(host, voter.visit)
+        else:
             name = "the one" if voter.node_id is None else f"voter {voter.node_id}"
             troubles[str(voter.visit.address)] = f"{name} at {voter.visit.address} {trouble}"
     told = "; ".join(troubles.values())
@@ -39,6 +48,12 @@ def judge_quorum(
         f"Start the voters that are down, and check that {key} has the host and port of each "
         "one's controller listener, the same on every node."
     )
+    if any(each.visit.obstacle in _OF_SECURITY for each in voters):
+        remedy = (
+            "Give every node the same protocol for the controller listener in "
+            "listener.security.protocol.map, stores that trust each other, and a login that the "
+            "voters accept (sasl.mechanism.controller.protocol, the listener's sasl.jaas.config)."
+        )
     if troubles and not has_leader and (not is_static or 2 * len(troubles) >= len(voters)):
         yield Finding("no-majority", f"{_NO_MAJORITY}: {told}.", remedy, tuple(troubles))
     elif troubles:
@@ -52,7 +67,7 @@ def judge_quorum(
 def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str | None:
     """The end of a sentence on what is at a voter's address in its place."""
     if visit.obstacle is not None:
-        return f"fails, {obstacle_text(visit)}"
+        return f"is of no use, for {obstacle_text(visit)}"
     if not visit.is_controller:
         return "is a broker's listener, not a controller's"
     if None not in (visit.cluster_id, cluster_id) and visit.cluster_id != cluster_id:

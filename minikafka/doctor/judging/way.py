@@ -20,7 +20,7 @@ _OBSTACLES: Final = {
         "Check its spelling. The name of a container or pod is known only inside its network.",
     ),
     Obstacle.REFUSED: (
-        "nothing listens there (connection refused)",
+        "nothing listens (connection refused)",
         "Check that the broker runs, that `listeners` has this port on this interface, and that a "
         "container publishes it. A broker keeps its port closed until a majority of the voters is "
         "up: run `minikafka doctor server.properties` on its machine.",

@@ -111,6 +111,8 @@ def _directory(path: Path, user: User) -> Directory:
         total_bytes=space.f_blocks * space.f_frsize,
         usable_bytes=space.f_bavail * space.f_frsize,
     )
+    if link := next(filter(_leads_nowhere, (path, *path.parents)), None):
+        return found._replace(damage=f"{link} is a link to {link.readlink()}, which is not there")
     if not there.is_dir():
         return found._replace(damage=f"{there} is no directory")
     forbidden = [each for each in reversed(there.parents) if not user.may(each, os.X_OK)]
@@ -120,6 +122,15 @@ def _directory(path: Path, user: User) -> Directory:
         found = _with_contents(_with_meta(found, path), path, user, forbidden)
     owned = [(str(each), User.of(each.stat().st_uid).name) for each in forbidden[:100]]
     return found._replace(forbidden=owned)
+
+
+def _leads_nowhere(path: Path) -> bool:
+    """Whether it is a link whose target is missing, as on a disk that is not mounted."""
+    try:
+        path.stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError) and path.is_symlink()
+    return False
 
 
 def _with_meta(found: Directory, path: Path) -> Directory:

@@ -124,7 +124,7 @@ async def test_a_node_that_waits_for_a_majority(tmp_path: Path) -> None:
     with ExitStack() as stack:
         stack.callback(node.kill)
         report = await until_found(lambda: examine_at_home(node, 1), "no-majority")
-    assert f"voter 1 at {down} fails, nothing listens" in report.summary
+    assert f"voter 1 at {down} is of no use, for nothing listens" in report.summary
     assert "cannot be resolved" in report.summary
 
 

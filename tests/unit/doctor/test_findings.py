@@ -1,6 +1,8 @@
 """From a cluster and a machine that are well, one change at a time leads to its finding."""
 
+import asyncio
 from collections.abc import Iterable
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +10,7 @@ import pytest
 from harness.broker import free_port
 
 from minikafka.broker.configuration import load
-from minikafka.doctor import Finding, examine_cluster
+from minikafka.doctor import Finding, Report, examine_cluster
 from minikafka.doctor.judging.host import judge_closed_port, judge_host
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.replication import INTERNAL_TOPICS, judge_replication
@@ -170,8 +172,13 @@ def test_a_voter_that_is_away_while_the_others_have_a_leader() -> None:
     assert codes(judge_quorum(settings, host, [*voters, away])) == ["voter-unreachable"]
 
 
-async def test_a_misspelt_setting(tmp_path: Path) -> None:
-    port, controller_port = free_port(), free_port()
+def test_voters_that_refuse_the_login_need_not_be_started() -> None:
+    voters = [Voter(id_, Visit(Address("a", id_), Obstacle.LOGIN_FAILED), False) for id_ in (1, 2)]
+    (finding,) = judge_quorum(load(NODE, [], {}).settings(), machine(Directory("/data")), voters)
+    assert (finding.code, "sasl.jaas.config" in finding.remedy) == ("no-majority", True)
+
+
+async def stopped_node(tmp_path: Path, port: int, controller_port: int) -> Report:
     settings = NODE | {
         "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
         "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
@@ -180,5 +187,25 @@ async def test_a_misspelt_setting(tmp_path: Path) -> None:
     }
     file = tmp_path / "server.properties"
     file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-    (note,) = (await examine_node(NodeStart(str(file)), None, {})).notes
+    return await examine_node(NodeStart(str(file)), None, {}, timeout_s=30)
+
+
+async def test_a_misspelt_setting_and_a_link_to_a_disk_that_is_not_there(tmp_path: Path) -> None:
+    (tmp_path / "data").symlink_to(tmp_path / "unmounted" / "data")
+    report = await stopped_node(tmp_path, free_port(), free_port())
+    assert codes(report.findings) == ["directory-damaged"]
+    (note,) = report.notes
     assert (note.code, "num.partitions" in note.remedy) == ("unknown-setting", True)
+
+
+async def test_another_program_has_one_of_the_ports(tmp_path: Path) -> None:
+    async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(ConnectionError):
+            await reader.read(1024)
+            writer.write(b"HTTP/1.0 400 Bad Request\r\n\r\n")
+
+    taken = free_port()
+    async with await asyncio.start_server(refuse, "127.0.0.1", taken):
+        for ports in ((taken, free_port()), (free_port(), taken)):
+            (finding,) = (await stopped_node(tmp_path, *ports)).findings
+            assert (finding.code, finding.subjects) == ("port-taken", (f"127.0.0.1:{taken}",))

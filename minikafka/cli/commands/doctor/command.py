@@ -5,10 +5,12 @@ from __future__ import annotations
 import logging
 import math
 import os
+import re
 import shutil
 import sys
 import textwrap
 from argparse import Namespace
+from pathlib import Path
 from typing import Any
 
 from minikafka.cli.connecting.arguments import DefaultBootstrap
@@ -28,6 +30,8 @@ def run(options: Namespace) -> int:
         raise UsageError("--timeout wants more than 0 seconds")
     if options.file is None and (options.overrides or options.cluster_id or options.user):
         raise UsageError("--override, --cluster-id and --user go with a server.properties")
+    if re.fullmatch(r"[^/]+:[0-9]+", options.file or "") and not Path(options.file).exists():
+        raise UsageError(f"there is no such file; an address goes after -b: -b {options.file}")
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     limits = {"timeout_s": options.timeout, "watch_s": options.watch}
