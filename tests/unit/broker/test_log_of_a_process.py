@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+import pytest
 from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
 
 from minikafka.protocol.messages.create_topics import (
@@ -56,8 +57,9 @@ def produce(topic: Topic, index: int, value: bytes, timestamp: int) -> None:
         assert code == 6
 
 
-def test_sighup_stops_it_in_order_and_the_log_tells_all_as_json(tmp_path: Path) -> None:
-    with broker(tmp_path, "--log-format=json") as (process, port):
+@pytest.mark.parametrize("word", ["--log-format=json", "--override=minikafka.log.format=json"])
+def test_sighup_stops_it_in_order_and_the_log_tells_all_as_json(tmp_path: Path, word: str) -> None:
+    with broker(tmp_path, word) as (process, port):
         with Peer("127.0.0.1", port, PATIENCE_S) as peer:
             create(peer, "orders", 2, retention_ms="5")
             deletion = DeleteTopicsRequest(topic_names=["orders"], timeout_ms=60_000)
