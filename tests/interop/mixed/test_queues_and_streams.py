@@ -26,9 +26,10 @@ from minikafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from minikafka_client import NewTopic
+from minikafka_client import NewTopic, TopicPartition
 
 GROUPS, STATES = "__consumer_offsets", "__share_group_state"
+ASIDE = "aside"
 KINDS = (Software.APACHE, target(), target())
 NODES = {"kafka": 0, "ours": 1}
 OTHER = {"kafka": "ours", "ours": "kafka"}
@@ -47,6 +48,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
     ) as running:
         running.create_topic(GROUPS, configs={"cleanup.policy": "compact"})
         running.create_topic(STATES, configs={"retention.ms": "-1"})
+        running.create_topic(ASIDE)
         yield running
 
 
@@ -75,6 +77,10 @@ def place(cluster: RunningCluster, kinds: dict[str, str]) -> None:
     """Have a node of the given kind lead each topic."""
     for topic, kind in kinds.items():
         hand_over(cluster, topic, cluster[NODES[kind]])
+    # A new coordinator of Apache Kafka may show an older state, or not answer, until its next
+    # write. This makes both coordinators write.
+    offsets = {TopicPartition(ASIDE, 0): 0}
+    ask_admin(cluster.bootstrap, lambda admin: admin.alter_share_group_offsets(ASIDE, offsets))
 
 
 def work(cluster: RunningCluster, worker: QueueWorker, name: str, numbers: range) -> list[str]:
@@ -124,27 +130,28 @@ def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
         async with Queue(cluster.bootstrap, name) as queue:
             await queue.create(NewTopic(name, 1, 3), delivery_count_limit=10)
             cluster.wait_in_sync(name)
-            place(cluster, {name: leader, STATES: states})
+            await asyncio.to_thread(place, cluster, {name: leader, STATES: states})
             await queue.put(10, 10)
             worker = await queue.worker()
             assert await take(worker, 20) == dict.fromkeys(range(20), 1)
             assert not await worker.acknowledge((0, 1, ACCEPT), (2, 3, RELEASE), (4, 9, ACCEPT))
             assert not await worker.acknowledge((10, 11, REJECT), (12, 13, RELEASE))
             assert await take(worker, 4) == {2: 2, 3: 2, 12: 2, 13: 2}
-            for said in ((2, 3, RELEASE), (12, 12, ACCEPT), (14, 17, ACCEPT)):
-                assert not await worker.acknowledge(said)
+            assert not await worker.acknowledge((2, 3, RELEASE), (12, 12, ACCEPT))
+            assert not await worker.acknowledge((13, 13, RELEASE), (14, 17, ACCEPT))
+            # None stays held: whether its lock ended before the move would decide its count.
+            assert not await worker.acknowledge((18, 19, RELEASE))
 
-            place(cluster, {STATES: OTHER[states], name: OTHER[leader]})
+            await asyncio.to_thread(place, cluster, {STATES: OTHER[states], name: OTHER[leader]})
             assert await queue.finished() == 15
             worker = await queue.worker()
-            # Deliveries that had not ended were not written, and do not count.
-            assert await take(worker, 5) == {2: 3, 3: 3, 13: 2, 18: 1, 19: 1}
+            assert await take(worker, 5) == {2: 3, 3: 3, 13: 3, 18: 2, 19: 2}
             for said in ((2, 2, ACCEPT), (3, 3, RELEASE), (13, 13, REJECT), (18, 19, RELEASE)):
                 assert not await worker.acknowledge(said)
 
-            place(cluster, {STATES: states, name: leader})
+            await asyncio.to_thread(place, cluster, {STATES: states, name: leader})
             assert await queue.finished() == 17
-            assert await take(await queue.worker(), 3) == {3: 4, 18: 2, 19: 2}
+            assert await take(await queue.worker(), 3) == {3: 4, 18: 3, 19: 3}
 
     asyncio.run(run())
 
@@ -170,10 +177,7 @@ def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -
 
 
 def delete_across(cluster: RunningCluster, name: str, kind: str) -> None:
-    """`kind` reads that all have left, and deletes the group; the other kind reads that.
-
-    A new coordinator of Apache Kafka shows an older state until its high watermark has moved.
-    """
+    """`kind` reads that all have left, and deletes the group; the other kind reads that."""
 
     def states() -> list[str]:
         listed = ask_admin(cluster.bootstrap, lambda admin: admin.list_groups())
