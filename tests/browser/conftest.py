@@ -14,19 +14,19 @@ PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_00
 """No test here kills a broker, and a slow machine must not look as if one had."""
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     with Cluster(3, config=PATIENT) as started, shop(started):
         yield started
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def url(cluster: Cluster) -> Iterator[str]:
     with open_console(cluster) as console:
         yield console.url
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def browser(url: str) -> Iterator[Browser]:
     with chromium() as started:
         yield started
