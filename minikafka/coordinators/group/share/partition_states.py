@@ -103,6 +103,8 @@ def announce_alteration(
     if by_config and not is_new:
         membership.begin_epoch(state, draft)
     want(state, draft, names)
+    if is_new and not decision.records:
+        draft.write(group.partitions.record(group_id, state.topics))
     return awaited(draft.group)
 
 
