@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.api")
 
+_REPEAT_AFTER_S: Final = 30.0
 _SETTINGS_FOR_ONE_BROKER: Final = {
     CONSUMER_OFFSETS_TOPIC: "offsets.topic.replication.factor=1",
     TRANSACTION_STATE_TOPIC: (
@@ -48,13 +49,14 @@ _SETTINGS_FOR_ONE_BROKER: Final = {
 class AutoTopicCreationManager:
     """Has topics created; a topic whose creation is on its way is not asked for again."""
 
-    __slots__ = ("_controller", "_failures", "_inflight", "_scope", "_settings")
+    __slots__ = ("_controller", "_failures", "_inflight", "_quiet_until", "_scope", "_settings")
 
     def __init__(self, settings: BrokerSettings, controller: Controller, scope: Scope) -> None:
         self._settings = settings
         self._controller = controller
         self._scope = scope
         self._inflight: dict[str, None] = {}
+        self._quiet_until: dict[str, float] = {}
         self._failures: dict[str, str] = {}
         """Why topics of streams groups were not created, until they may be tried again."""
 
@@ -114,7 +116,7 @@ class AutoTopicCreationManager:
             failures = dict.fromkeys(topics, error.message)
         else:
             assert isinstance(response, CreateTopicsResponse)
-            failures = _report(response, client_id)
+            failures = self._report(response, client_id)
         finally:
             for name in topics:
                 self._inflight.pop(name, None)
@@ -123,23 +125,29 @@ class AutoTopicCreationManager:
             for name in failures:
                 asyncio.get_running_loop().call_later(pause_s, self._failures.pop, name, None)
 
+    def _report(self, response: CreateTopicsResponse, client_id: str | None) -> dict[str, str]:
+        """Log what became of each topic; returns the reason for each that was not created."""
+        failures = {}
+        for result in response.topics:
+            name, code, reason = result.name, result.error_code, result.error_message or ""
+            if code == ErrorCode.NONE:
+                line = "topic %s was created automatically: client %s has asked for it"
+                logger.info(line, name, client_id)
+            elif code != ErrorCode.TOPIC_ALREADY_EXISTS:  # by another broker, just now
+                failures[name] = reason or f"error {code}"
+                if self._is_news(name):
+                    line = "topic %s was not created: error %d, %s"
+                    logger.warning(line, name, code, reason + _remedy(name, code))
+        return failures
 
-def _report(response: CreateTopicsResponse, client_id: str | None) -> dict[str, str]:
-    """Log what became of each topic; returns the reason for each that was not created."""
-    failures = {}
-    for result in response.topics:
-        if result.error_code == ErrorCode.NONE:
-            line = "topic %s was created automatically: client %s has asked for it"
-            logger.info(line, result.name, client_id)
-        elif result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:  # by another broker, just now
-            failures[result.name] = result.error_message or f"error {result.error_code}"
-            logger.warning(
-                "topic %s was not created: error %d, %s",
-                result.name,
-                result.error_code,
-                (result.error_message or "") + _remedy(result.name, result.error_code),
-            )
-    return failures
+    def _is_news(self, name: str) -> bool:
+        """A coordinator's topic is asked for twice a second for as long as it is missing."""
+        if name not in _SETTINGS_FOR_ONE_BROKER:
+            return True
+        now = asyncio.get_running_loop().time()
+        if is_due := now >= self._quiet_until.get(name, now):
+            self._quiet_until[name] = now + _REPEAT_AFTER_S
+        return is_due
 
 
 def _remedy(topic: str, code: int) -> str:

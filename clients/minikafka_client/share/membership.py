@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from math import inf
 from typing import Final
 from uuid import UUID
 
@@ -36,6 +37,11 @@ _DROPPED: Final = (
 _FIRST_INTERVAL_S: Final = 0.05
 """The partitions of a new group come a moment after the join, so heartbeats begin in haste."""
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
+_NO_PARTITIONS_AFTER_S: Final = 15.0
+_NO_PARTITIONS: Final = (
+    "group %s gives this worker no partitions: either its topics do not exist, or the brokers "
+    "cannot create __share_group_state; `minikafka doctor` tells"
+)
 
 
 class ShareMembership:
@@ -62,6 +68,7 @@ class ShareMembership:
     async def run(self) -> None:
         """Send heartbeats until cancelled. Raises a ClientError that is not retriable."""
         backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
+        warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
         while True:
             try:
                 interval_s = await self._heartbeat()
@@ -73,6 +80,9 @@ class ShareMembership:
             else:
                 self._trouble.clear("heartbeats")
                 backoff.reset()
+                if not self.assignment and self._cluster.deadline(0) > warn_at:
+                    logger.warning(_NO_PARTITIONS, self._settings.group)
+                    warn_at = inf
                 await asyncio.sleep(delay_s := min(1.5 * delay_s, interval_s))
 
     async def leave(self, deadline: float) -> None:

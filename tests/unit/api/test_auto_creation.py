@@ -131,3 +131,18 @@ async def test_kafkas_own_topics_are_created_with_settings_of_their_own(
         ),
     }
     cluster.controller.gate.set()
+
+
+async def test_a_coordinators_topic_that_cannot_be_made_is_told_once_with_its_setting(
+    cluster: Any, caplog: pytest.LogCaptureFixture
+) -> None:
+    name, code = "__share_group_state", int(ErrorCode.INVALID_REPLICATION_FACTOR)
+    refusal = CreateTopicsResponse(topics=[CreatableTopicResult(name=name, error_code=code)])
+    cluster.controller.answers += [refusal] * 3
+    with caplog.at_level(logging.WARNING, "minikafka.api"):
+        for _ in range(3):
+            await codes(cluster, name)
+            await cluster.settle()
+    assert len(cluster.controller.asked) == 3
+    (line,) = caplog.messages
+    assert "set share.coordinator.state.topic.replication.factor=1" in line
