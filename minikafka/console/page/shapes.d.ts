@@ -113,6 +113,7 @@ type Member = {
   instance: string | null;
   owns: string[];
   ownsCount: number;
+  standbys: string[];
 };
 type Position = {
   topic: string;

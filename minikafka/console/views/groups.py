@@ -12,7 +12,13 @@ from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.visit import Visit, sentences
 from minikafka.operations import GroupLag, group_lags, list_groups
 from minikafka.operations.topics import partition_name
-from minikafka_client import GroupListing, MemberDescription, TopicPartition
+from minikafka_client import (
+    GroupListing,
+    MemberDescription,
+    StreamsGroupDescription,
+    Task,
+    TopicPartition,
+)
 
 _LISTED_A_SECOND: Final = 500
 _DESCRIBED_A_SECOND: Final = 5
@@ -79,11 +85,17 @@ async def single(visit: Visit, arguments: Arguments) -> Json:
         for owned in member.assignment:
             owners.setdefault(owned, []).append(names[member.member_id])
     shown, place = arguments.page_of(partitions)
+    details = found.details
+    threads = details.members if isinstance(details, StreamsGroupDescription) else []
+    standbys = {each.member_id: each.standby_tasks for each in threads}
     return {
         "type": found.group_type or await _listed_type(visit, name),
         "state": group.state,
         "assignor": group.protocol,
-        "members": [_member(m, names[m.member_id]) for m in sorted(group.members)[:_MEMBERS_SHOWN]],
+        "members": [
+            _member(m, names[m.member_id], standbys.get(m.member_id, []))
+            for m in sorted(group.members)[:_MEMBERS_SHOWN]
+        ],
         "memberCount": len(group.members),
         "topics": sorted({each.place.topic for each in partitions}),
         "rows": [
@@ -110,7 +122,7 @@ async def _listed_type(visit: Visit, name: str) -> str:
     return next((each.group_type or "classic" for each in groups if each.group_id == name), "")
 
 
-def _member(member: MemberDescription, name: str) -> Json:
+def _member(member: MemberDescription, name: str, standbys: list[Task]) -> Json:
     return {
         "id": member.member_id,
         "name": name,
@@ -119,6 +131,7 @@ def _member(member: MemberDescription, name: str) -> Json:
         "instance": member.instance_id,
         "owns": [partition_name(each) for each in sorted(member.assignment)[:_OWNED_SHOWN]],
         "ownsCount": len(member.assignment),
+        "standbys": [str(each) for each in standbys[:_OWNED_SHOWN]],
     }
 
 

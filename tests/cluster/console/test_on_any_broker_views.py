@@ -1,8 +1,12 @@
 """Topics and groups through the console."""
 
+from functools import partial
+
 import pytest
 from harness.console import Refused
+from harness.peer import Peer
 
+from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.testing import connect
 from minikafka_client import Consumer, ResourceType, TopicPartition
 
@@ -113,6 +117,38 @@ def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, produ
     plan = console.post("group/plan", id=name, to="earliest")
     console.post("group/reset", id=name, type="share", **plan)
     console.until(lambda view: backlog(view) == [("0", "7")], "group", id=name)
+
+
+def test_a_streams_group_shows_who_runs_a_task_and_who_stands_by(
+    console, topic, admin, shared_broker
+):
+    name = topic()
+    at_once = {"streams.initial.rebalance.delay.ms": 0, "streams.assignment.interval.ms": 0}
+    admin.alter_configs(ResourceType.GROUP, name, {"streams.num.standby.replicas": 1, **at_once})
+    store = streams.TopicInfo(name=f"{name}-changelog")
+    part = streams.Subtopology(
+        subtopology_id="0", source_topics=[name], state_changelog_topics=[store]
+    )
+    tasks = {f"{role}_tasks": [] for role in ("active", "standby", "warmup")}
+    joining = partial(
+        streams.StreamsGroupHeartbeatRequest, group_id=name, rebalance_timeout_ms=60_000, **tasks
+    )
+    topology = streams.Topology(subtopologies=[part])
+    admin.list_group_offsets(name)  # until there is a coordinator
+
+    def has_both(view: dict) -> bool:
+        found = sorted((each["owns"], each["standbys"]) for each in view["members"])
+        return found == [([], ["0_0"]), ([f"{name}-0"], [])]
+
+    with Peer(shared_broker.host, shared_broker.port) as peer:
+
+        def join() -> None:
+            for member in ("a", "b"):
+                peer.call(joining(member_id=member, process_id=member, topology=topology), 0)
+
+        join()
+        view = console.until(lambda view: has_both(view) or join(), "group", id=name)
+    assert view["type"] == "streams"
 
 
 def test_the_cluster_and_its_access(console, admin):

@@ -76,12 +76,13 @@ function details(group) {
 function members(group) {
   return table(
     ["Member", "Owns"],
-    group.members.map(({ id, name, client, host, instance, owns, ownsCount }) => {
+    group.members.map(({ id, name, client, host, instance, owns, ownsCount, standbys }) => {
       const chips = owns.map((place) => h("span.badge.plain.arrives", { key: place }, place));
       const more = ownsCount > owns.length && `and ${count(ownsCount - owns.length)} more`;
       const origin = h("p.muted", null, [instance && client, host].filter(Boolean).join(" · "));
       const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "nothing"));
-      return [id, [h("span", { title: id }, name), origin], owned];
+      const spare = standbys.length > 0 && h("p.muted", null, `Standby: ${standbys.join(", ")}`);
+      return [id, [h("span", { title: id }, name), origin], [owned, spare]];
     }),
     "The group has no members now.",
   );
