@@ -5,17 +5,11 @@ import re
 # (tool, what a differing line looks like, why)
 _MEANT = [
     (
-        "kafka-features",
-        r"Feature: (group|share|streams|transaction)\.version ",
-        "nothing is finalised that is not served",
-    ),
-    (
         "kafka-configs",
         r"queued\.max\.request\.bytes=",
         "memory is bounded unless somebody says otherwise",
     ),
 ]
-_UNSERVED = re.compile(r"(\w+\(\d+\)): UNSUPPORTED")
 
 
 def without_known(
@@ -31,11 +25,4 @@ def without_known(
             if kept != [theirs, ours]:
                 reasons.append(reason)
             theirs, ours = kept
-    unserved = {match[1] for line in ours if (match := _UNSERVED.match(line))}
-    if unserved:
-        reasons.append("some APIs are not served")
-        theirs, ours = (
-            [line.rstrip(",") for line in side if line.split(":")[0] not in unserved]
-            for side in (theirs, ours)
-        )
     return theirs, ours, reasons
