@@ -13,9 +13,9 @@ from minikafka.cli.connecting.client_configs import (
 )
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
-from minikafka.cli.text import some_of
 from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
 from minikafka.operations.roll_call import RollCall
+from minikafka.wording import some_of
 from minikafka_client import Admin
 
 Action = Callable[[Admin, Namespace], Awaitable[int]]

@@ -20,8 +20,8 @@ from typing import Any, Final, TypeVar
 
 from minikafka.broker.configuration_files import read_text
 from minikafka.cli.exits import ToolError
-from minikafka.cli.text import some_of
 from minikafka.settings.text_file import TextFileError, decode_text
+from minikafka.wording import some_of
 from minikafka_client import TopicPartition
 
 T = TypeVar("T")

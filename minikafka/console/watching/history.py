@@ -7,6 +7,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from heapq import nsmallest
 from typing import Final, Generic, Literal, NamedTuple, TypeVar
 
+from minikafka import wording
 from minikafka.console.asking import Json
 
 K = TypeVar("K", bound=Hashable)
@@ -106,9 +107,8 @@ class Happening(NamedTuple):
 
 
 def some_of(names: Sequence[str], count: int = 0) -> str:
-    """`a, b, c and 7 more`; `names` may be only the first of `count`."""
-    more = max(count, len(names)) - _NAMED
-    return ", ".join(names[:_NAMED]) + (f" and {more:,} more" if more > 0 else "")
+    """As many as an event of a timeline names."""
+    return wording.some_of(names, _NAMED, count)
 
 
 def _own_first(topic: str) -> tuple[bool, str]:

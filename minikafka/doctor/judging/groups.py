@@ -11,8 +11,9 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.wording import command, counted, duration, named, partition_names
+from minikafka.doctor.judging.wording import command, duration, named, partition_names
 from minikafka.doctor.observations import Activity, OpenTransaction
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from minikafka.operations import GroupLag, PartitionProgress

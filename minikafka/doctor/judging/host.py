@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.retention import is_nearly_full
 from minikafka.doctor.judging.way import obstacle_text
-from minikafka.doctor.judging.wording import counted, named, size, some
+from minikafka.doctor.judging.wording import named, size, some
 from minikafka.doctor.observations import Directory, Host, Obstacle, Visit
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings

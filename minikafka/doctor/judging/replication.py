@@ -6,16 +6,10 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
-from minikafka.doctor.judging.wording import (
-    command,
-    counted,
-    named,
-    partition_names,
-    set_config,
-    some,
-)
+from minikafka.doctor.judging.wording import command, named, partition_names, set_config, some
 from minikafka.doctor.observations import ClusterState
 from minikafka.operations.throttles import throttled_partitions
+from minikafka.wording import counted
 
 if TYPE_CHECKING:
     from minikafka_client import PartitionInfo, TopicPartition

@@ -29,11 +29,6 @@ def named(kind: str, names: Iterable[object]) -> str:
     return f"{kind}{'' if len(listed) == 1 else 's'} {some(listed)}"
 
 
-def counted(count: int, kind: str) -> str:
-    """`1 broker`, `3 brokers`."""
-    return f"{count:,} {kind}{'' if count == 1 else 's'}"
-
-
 def partition_names(places: Iterable[tuple[str, int]]) -> tuple[str, ...]:
     """`orders-0`, in order."""
     return tuple(f"{topic}-{partition}" for topic, partition in sorted(places))

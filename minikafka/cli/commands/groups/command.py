@@ -11,9 +11,9 @@ from minikafka.cli.connecting.naming import among, groups_matching
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
 from minikafka.cli.terminal.question import confirm
-from minikafka.cli.text import counted
 from minikafka.operations import GroupLag, Survey, group_lags, list_groups
 from minikafka.operations.groups import lags_of_listed
+from minikafka.wording import counted
 from minikafka_client import StreamsGroupDescription, StreamsMemberDescription
 
 _OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "member")

@@ -21,7 +21,6 @@ from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.partition_files import partitions_document, read_replicas
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table, tell
 from minikafka.cli.terminal.question import confirm
-from minikafka.cli.text import counted, some_of
 from minikafka.operations import Survey, describe_topics, partitions_of
 from minikafka.operations.elections import elect_leaders, plan_elections
 from minikafka.operations.reassignments import (
@@ -34,6 +33,7 @@ from minikafka.operations.reassignments import (
     plan_moves,
 )
 from minikafka.operations.topics import partition_name
+from minikafka.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 

@@ -10,10 +10,10 @@ from typing import Any
 from minikafka.cli.notation.partition_files import partitions_document
 from minikafka.cli.terminal.output import joined, print_table, tell
 from minikafka.cli.terminal.progress import size_text
-from minikafka.cli.text import counted
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
 from minikafka.operations.throttles import remove_throttles, set_throttle
+from minikafka.wording import counted
 from minikafka_client import ClientError, TopicPartition
 
 

@@ -17,7 +17,6 @@ from minikafka.cli.notation.times import time_ms
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.cli.terminal.question import confirm
-from minikafka.cli.text import counted
 from minikafka.operations import (
     Survey,
     describe_topics,
@@ -29,6 +28,7 @@ from minikafka.operations import (
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.json_form import uuid_text
 from minikafka.runtime.printable import printable
+from minikafka.wording import counted
 from minikafka_client import (
     EARLIEST,
     LATEST,

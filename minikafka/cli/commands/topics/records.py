@@ -13,9 +13,9 @@ from minikafka.cli.notation.partition_files import read_offsets
 from minikafka.cli.notation.times import time_ms
 from minikafka.cli.terminal.output import print_rows
 from minikafka.cli.terminal.question import confirm, is_agreed, is_somebody_there
-from minikafka.cli.text import counted, some_of
 from minikafka.operations import Survey, offsets_at
 from minikafka.operations.topics import first_offsets_from, leaders_of, partition_name
+from minikafka.wording import counted, some_of
 from minikafka_client import EARLIEST, LATEST, TopicPartition
 
 _ALL_RECORDS: Final = -1
