@@ -132,6 +132,26 @@ async def test_killed_and_started_again_nothing_is_lost_or_doubled(
     ]
 
 
+async def test_a_record_does_not_expire_with_the_send_many_that_timed_out_before_it(
+    own_broker: RunningBroker,
+) -> None:
+    failed: list[int] = []
+    async with Producer(
+        own_broker.bootstrap,
+        delivery_timeout_ms=1500,
+        on_failure=lambda topic, partition, count, error: failed.append(count),
+    ) as producer:
+        await producer.partitions("sdk-retry", 30_000)
+        own_broker.kill()
+        with pytest.raises(DeliveryTimeout):
+            await producer.send("sdk-retry", b"finds the broker gone")
+        with pytest.raises(DeliveryTimeout):
+            await producer.send_many("sdk-retry", [b"first try"] * 10, timeout_ms=100)
+        with pytest.raises(DeliveryTimeout):
+            await producer.send("sdk-retry", b"second try")
+    assert failed == [1, 10, 1]
+
+
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGSTOP])
 async def test_what_is_raised_when_the_broker_is_gone(
     own_broker: RunningBroker, sign: signal.Signals

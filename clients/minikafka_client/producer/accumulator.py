@@ -164,6 +164,12 @@ class RecordAccumulator:
         except ConfigError as error:
             return self._incomplete.reject(topic.name, partition, error)
 
+    def close_batches(self, name: str) -> None:
+        """Have the topic's next records begin new batches, with a whole delivery timeout."""
+        if (topic := self.topics.get(name)) is not None:
+            for queue in topic.queues.values():
+                queue.close_last()
+
     def _next_sticky(self, topic: TopicQueues) -> int:
         if topic.partition_count == 1:
             return 0

@@ -84,6 +84,8 @@ class BulkSend:
         except DeliveryTimeout:
             raise
         except TimeoutError as error:
+            # The batches expire a moment after the call: a retry that joined them would, too.
+            self._pipeline.accumulator.close_batches(self._topic)
             count = sum(each.record_count for each in self._sent)
             text = f"{self._topic}: {count} of {len(values)} records acknowledged in time"
             if self._spans and (cause := self._spans[0].batch.last_error) is not None:
