@@ -1,11 +1,22 @@
-"""Keeps a whole run short: both cores busy, and little work for the garbage collector."""
+"""Keeps a whole run short and steady: both cores busy, little garbage collection, no deadlines."""
 
 import gc
 from itertools import chain, zip_longest
 
 
-def pytest_configure():
+def pytest_configure(config):
     gc.set_threshold(20_000, 10, 10)
+    if config.pluginmanager.has_plugin("hypothesispytest"):  # `make sdk-pythons` has none
+        from hypothesis import HealthCheck, settings
+
+        # Both go by wall time, of which a busy machine has little.
+        settings.register_profile(
+            "unhurried",
+            settings.default,
+            deadline=None,
+            suppress_health_check=[HealthCheck.too_slow],
+        )
+        settings.load_profile("unhurried")
 
 
 def pytest_collection_modifyitems(items):

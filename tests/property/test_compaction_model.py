@@ -33,7 +33,7 @@ def without_log_lines() -> Iterator[None]:
     log.disabled = False
 
 
-@settings(max_examples=STORIES, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=STORIES, suppress_health_check=list(HealthCheck))
 @given(st.randoms(use_true_random=False))
 def test_readers_see_the_newest_of_each_key_whatever_happens(random: Random) -> None:
     asyncio.run(story(random))

@@ -44,7 +44,6 @@ _STEPS = st.tuples(st.sampled_from(STEPS), st.integers(0, 999), st.integers(0, 9
 )
 @settings(
     max_examples=15,
-    deadline=None,
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )

@@ -232,6 +232,5 @@ TestLog = LogMachine.TestCase
 TestLog.settings = settings(
     max_examples=60,
     stateful_step_count=40,
-    deadline=None,
     suppress_health_check=list(HealthCheck),
 )

@@ -41,7 +41,7 @@ def close(server: Server, wires: list[Wire]) -> None:
     assert not server.memory.is_short
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(
     sizes=st.lists(SIZES, min_size=1, max_size=12),
     cuts=st.lists(st.integers(1, 300_000), min_size=1, max_size=20),
@@ -71,7 +71,7 @@ def test_frames_cut_anywhere_come_out_the_same(sizes: list[int], cuts: list[int]
     run(main())
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 @given(
     kinds=st.lists(st.sampled_from(["sync", "async", "passable", "late"]), min_size=8, max_size=40),
     cuts=st.lists(st.integers(20, 300), min_size=1, max_size=5),
@@ -140,7 +140,7 @@ def test_answers_keep_the_order_whatever_completes_first(
     run(main())
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(
     requests=st.lists(
         st.lists(st.integers(1, 400 * KIB), min_size=1, max_size=4), min_size=1, max_size=8

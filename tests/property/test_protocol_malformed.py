@@ -97,7 +97,7 @@ def test_hostile_lengths_allocate_nothing(pattern: bytes) -> None:
     assert peak < 1_000_000
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(st.binary(max_size=80))
 def test_heads_of_frames_and_records(data: bytes) -> None:
     with contextlib.suppress(ProtocolError):

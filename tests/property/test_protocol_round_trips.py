@@ -113,7 +113,7 @@ def survives(message: Message, version: int) -> None:
     assert encode(rebuilt, version) == data
 
 
-@settings(max_examples=12, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=12, suppress_health_check=list(HealthCheck))
 @given(st.integers(0, 1 << 32))
 def test_every_class_in_every_version(seed: int) -> None:
     for cls, version in EVERYTHING:
@@ -123,7 +123,7 @@ def test_every_class_in_every_version(seed: int) -> None:
         survives(message, version)
 
 
-@settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=150, suppress_health_check=list(HealthCheck))
 @given(st.data())
 def test_drawn_messages(data: st.DataObject) -> None:
     cls, version = data.draw(st.sampled_from(EVERYTHING))

@@ -72,7 +72,7 @@ def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
 
 
 @given(bodies())
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 def test_sound_bodies(body: tuple[bytes, int]) -> None:
     data, count = body
     expected = plainly(data, count)
@@ -81,7 +81,7 @@ def test_sound_bodies(body: tuple[bytes, int]) -> None:
 
 
 @given(bodies(), st.data())
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 def test_mangled_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
     mangled, count = bytearray(body[0]), body[1]
     for _ in range(data.draw(st.integers(0, 3))):
@@ -107,7 +107,7 @@ def test_mangled_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
     st.integers(0, 7),
 )
 @example(145, 63, 100, 4, 7)
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 def test_one_wrong_bit_in_the_head_of_a_uniform_record(
     count: int, index: int, size: int, byte: int, bit: int
 ) -> None:
@@ -120,7 +120,6 @@ def test_one_wrong_bit_in_the_head_of_a_uniform_record(
 
 
 @given(st.integers(1, 300), st.integers(0, 299), st.integers(0, 300), st.integers(0, 70))
-@settings(deadline=None)
 def test_offsets_in_order(count: int, index: int, offset: int, size: int) -> None:
     records = [record(each, delta=each * 3, value=b"v" * size) for each in range(count)]
     assert offsets_in_order(b"".join(records), count)

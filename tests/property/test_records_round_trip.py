@@ -38,7 +38,7 @@ RULES = st.builds(
 
 
 @given(FIELDS, CODECS, st.integers(0, 2**60), st.booleans())
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 def test_round_trip(fields: list, codec: Codec, base_offset: int, transactional: bool) -> None:
     built = build_batch(
         fields, base_offset=base_offset, codec=codec, producer_id=5, transactional=transactional
@@ -56,7 +56,7 @@ def test_round_trip(fields: list, codec: Codec, base_offset: int, transactional:
 
 
 @given(FIELDS, CODECS, RULES)
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 def test_a_validated_batch_holds_the_same_records(
     fields: list, codec: Codec, rules: ProduceRules
 ) -> None:
@@ -105,7 +105,7 @@ def mangled(draw: st.DrawFn) -> bytes:
 
 
 @given(mangled(), RULES, st.integers(3, 13))
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=500)
 def test_mangled_bytes_meet_kafka_errors_only(
     data: bytes, rules: ProduceRules, version: int
 ) -> None:
@@ -126,14 +126,14 @@ def test_mangled_bytes_meet_kafka_errors_only(
 
 
 @given(st.binary(max_size=300), st.integers(3, 13))
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 def test_any_bytes_meet_kafka_errors_only(data: bytes, version: int) -> None:
     with pytest.raises(KafkaError):
         validate(require_one_batch(memoryview(bytearray(data)), version), ProduceRules(), WALL_MS)
 
 
 @given(CODECS, st.binary(max_size=2000), st.data())
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 def test_mangled_compressed_data(codec: Codec, content: bytes, data: st.DataObject) -> None:
     framed = bytearray(compress(codec, content * data.draw(st.integers(1, 40))))
     for _ in range(data.draw(st.integers(0, 3))):

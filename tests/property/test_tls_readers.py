@@ -21,7 +21,7 @@ IDENTITIES = [ROOT, Identity("CN=a", ROOT), Identity("CN=b", Identity("CN=middle
 STORE = write_jks("secret", IDENTITIES[1:2], [ROOT])
 
 seeded = seed(2253)
-unhurried = settings(deadline=None, database=None, max_examples=150)
+thorough = settings(database=None, max_examples=150)
 passwords = st.text(st.characters(exclude_categories=("Cs",)), max_size=12)
 identities = st.lists(st.sampled_from(IDENTITIES), max_size=3)
 damages = st.lists(
@@ -37,7 +37,7 @@ def damaged(content: bytes, changes: list[tuple[int, int, bytes]]) -> bytes:
 
 
 @seeded
-@unhurried
+@thorough
 @given(identities, identities, passwords, passwords)
 def test_a_jks_reads_back(keys, trusted, password: str, key_password: str) -> None:
     store = write_jks(password, keys, trusted, key_password)
@@ -52,7 +52,7 @@ def test_a_jks_reads_back(keys, trusted, password: str, key_password: str) -> No
 
 
 @seeded
-@unhurried
+@thorough
 @given(damages)
 def test_a_damaged_jks_is_refused(changes) -> None:
     store = damaged(STORE, changes)
@@ -73,7 +73,7 @@ def test_a_jks_that_ends_early_is_refused() -> None:
 
 
 @seeded
-@unhurried
+@thorough
 @given(damages)
 def test_damaged_certificates_and_pem_raise_nothing_else(changes) -> None:
     with suppress(DerError):
@@ -88,7 +88,7 @@ parts = st.dictionaries(st.sampled_from(list(OIDS)), values, min_size=1, max_siz
 
 
 @seeded
-@unhurried
+@thorough
 @given(st.lists(parts, max_size=4))
 def test_a_subject_reads_back_and_so_is_nobody_elses(name: list[dict[str, str]]) -> None:
     """Another library reads the text: no value can pass for a further part of the name."""
@@ -105,7 +105,7 @@ TOKENS = [*"()[]^$.*+?|-&,ab1", "(?i)", "(?:", "(?<n>", r"\p{Alpha}", r"\Q", r"\
 
 
 @seeded
-@unhurried
+@thorough
 @given(st.lists(st.sampled_from(TOKENS), max_size=8), st.text("$01{n}\\a", max_size=5))
 def test_any_rule_is_taken_or_refused(pattern: list[str], replacement: str) -> None:
     with suppress(SecurityConfigError):

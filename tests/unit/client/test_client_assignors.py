@@ -1,7 +1,7 @@
 """The four ways to share partitions, as values in and out."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from minikafka_client.assignors import (
@@ -73,7 +73,6 @@ def test_cooperative_moves_in_two_steps() -> None:
 
 @pytest.mark.parametrize("name", ASSIGNORS)
 @given(data=st.data())
-@settings(deadline=None)  # of wall time, of which a busy machine has little
 def test_nobody_shares_a_partition_or_gets_what_it_did_not_ask_for(
     name: str, data: st.DataObject
 ) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from minikafka.controller.replicas.placement import place_replicas
@@ -173,7 +173,6 @@ def test_leaders_and_replicas_are_even_without_racks(
     assert max(replicas_of.values()) - min(replicas_of.get(n, 0) for n in nodes) <= 2
 
 
-@settings(deadline=None)  # of wall time, of which a busy machine has little
 @given(
     racks=st.integers(2, 4),
     width=st.integers(1, 3),

@@ -6,7 +6,7 @@ from typing import get_args
 from uuid import UUID
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from minikafka.raft.effects import Committed, ControlBatch, DataBatch, Effects, Elected
@@ -24,8 +24,6 @@ from minikafka.raft.states import (
 from minikafka.raft.voters import NO_DIRECTORY, Voter, VoterSet, VoterSetHistory
 
 DIRECTORY = UUID(int=500)
-UNHURRIED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
-"""Wall time says nothing on a busy machine."""
 
 
 class Log:
@@ -187,7 +185,6 @@ def test_states_move_along_the_table_only() -> None:
         node._quorum.transition_to(LeaderState(1, 1, (1,), 0))
 
 
-@UNHURRIED
 @given(
     flushes=st.lists(st.integers(0, 5), max_size=20),
     appends=st.lists(st.integers(1, 4), max_size=20),
@@ -217,7 +214,6 @@ def test_a_majority_of_voters_commits_and_observers_do_not_count() -> None:
     assert majority_offset({1: 10, 8: 10, 9: 10}, voters) == UNKNOWN_OFFSET
 
 
-@UNHURRIED
 @given(st.dictionaries(st.integers(0, 4), st.integers(0, 50)), st.integers(1, 5))
 def test_what_is_committed_a_majority_has(offsets: dict[int, int], count: int) -> None:
     voters = VoterSet([Voter(n) for n in range(count)])
