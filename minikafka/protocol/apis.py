@@ -15,6 +15,8 @@ from minikafka.protocol.schema import FOREVER
 from minikafka.protocol.types import Message
 
 NEVER: Final = FOREVER  # the first flexible version of an api that has none
+VERSION_OF_TOPIC_IDS: Final = 13
+"""From this version on, Produce and Fetch both name topics by id (KIP-516)."""
 
 
 class ApiKey(IntEnum):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from minikafka.metadata.topic_names import INTERNAL_TOPICS
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.validation import require_one_batch, validate
@@ -27,7 +28,6 @@ ADMIN_CLIENT: Final = "__admin_client"
 """The one client id that may write to internal topics."""
 _ACKS_ALL: Final = -1
 _VALID_ACKS: Final = (-1, 1, 0)
-_VERSION_OF_TOPIC_IDS: Final = 13
 
 
 class RecordAppender:
@@ -117,7 +117,7 @@ class RecordAppender:
 
     def _topic_name(self, requested: RequestedPartition, api_version: int) -> str:
         """Raises KafkaError 3, 100 for what is not in the metadata."""
-        if api_version >= _VERSION_OF_TOPIC_IDS:
+        if api_version >= VERSION_OF_TOPIC_IDS:
             topic = self._image.topics_by_id.get(requested.topic_id)
             if topic is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)

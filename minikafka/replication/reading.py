@@ -12,6 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.replication.fetched_partitions import CONSUMER
 from minikafka.replication.leader.follower_state import UNKNOWN
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from minikafka.settings.broker import BrokerSettings
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
-_VERSION_OF_TOPIC_IDS: Final = 13
 _AT_ONCE_BYTES: Final = 128 << 10
 """Of one answer, no more is read while it is made: it stays in memory until it is sent."""
 
@@ -130,7 +130,7 @@ class PartitionReader:
         deleted, its session hears of an unknown topic (3), or of another one of that name (103).
         """
         fetch.partition = None
-        if params.api_version >= _VERSION_OF_TOPIC_IDS:
+        if params.api_version >= VERSION_OF_TOPIC_IDS:
             topic = self._image.topics_by_id.get(fetch.topic_id)
             if topic is not None:
                 fetch.topic = topic.name

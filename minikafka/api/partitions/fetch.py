@@ -15,7 +15,7 @@ from minikafka.api.partitions.leader_hints import add_leader_hints
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import handles
 from minikafka.dispatch.throttling import MeteredContext
-from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import (
     AbortedTransaction,
@@ -41,7 +41,6 @@ _SESSION_ERRORS = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
-_VERSION_OF_TOPIC_IDS = 13
 _VERSION_OF_LEADER_HINTS = 16
 
 
@@ -50,7 +49,7 @@ def refuse_fetch(
 ) -> FetchResponse:
     """The error stands at the top (v7+) and, unless it is the session's, at partitions by name."""
     results: FetchResults = []
-    if error.code not in _SESSION_ERRORS and context.version < _VERSION_OF_TOPIC_IDS:
+    if error.code not in _SESSION_ERRORS and context.version < VERSION_OF_TOPIC_IDS:
         results = _at_every_partition(request, error)
     response = _response(context, FetchedPartitions(), results)
     response.error_code = int(error.code)
@@ -76,7 +75,7 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
             return _refuse_replica(context, request)
         services.fetch_sessions.guard(request, params.caller, params.replica_id)
     partitions, is_incremental = services.fetch_sessions.partitions_of(
-        request, params, context.version >= _VERSION_OF_TOPIC_IDS, context.now_ms()
+        request, params, context.version >= VERSION_OF_TOPIC_IDS, context.now_ms()
     )
 
     def complete(results: FetchResults | KafkaError) -> None:

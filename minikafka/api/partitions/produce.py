@@ -15,7 +15,7 @@ from __future__ import annotations
 from minikafka.api.partitions.leader_hints import add_leader_hints
 from minikafka.dispatch.context import RequestContext
 from minikafka.dispatch.handlers import Result, handles
-from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.produce import (
     BatchIndexAndErrorMessage,
@@ -38,7 +38,6 @@ Batches = dict[RequestedPartition, "memoryview | None"]
 ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
 
 _VERSION_OF_LEADER_HINTS = 10
-_VERSION_OF_TOPIC_IDS = 13
 _WITHOUT_LOG_START = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.KAFKA_STORAGE_ERROR,
@@ -108,7 +107,7 @@ def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) 
     caller, by_id = context.caller, context.services.image.topics_by_id
     errors: dict[object, KafkaError] = {}
     for topic in request.topic_data:
-        if context.version < _VERSION_OF_TOPIC_IDS:
+        if context.version < VERSION_OF_TOPIC_IDS:
             error = caller.denial(Right.WRITE_TOPIC, topic.name)
         elif known := by_id.get(topic.topic_id):
             error = caller.denial(Right.WRITE_TOPIC, known.name)
