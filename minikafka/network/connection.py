@@ -28,7 +28,7 @@ from minikafka.network.sasl_gate import PendingLogins, SaslGate
 from minikafka.protocol.principal import ANONYMOUS
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.connection")
 
 
 class ConnectionServer(RequestServer, Protocol):

@@ -15,7 +15,7 @@ from minikafka.network.connection_quotas import ConnectionQuotas
 from minikafka.runtime.descriptors import descriptor_shares
 from minikafka.runtime.tasks import Scope
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.descriptor_quota")
 
 _LOOK_EVERY_S: Final = 0.5
 _SILENT_S: Final = 0.5

@@ -13,7 +13,7 @@ from minikafka.network.region_sender import Part, release_regions
 from minikafka.network.response_sender import ResponseSender
 from minikafka.protocol.errors import ProtocolError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.exchange")
 
 # The states of an exchange, in the order it passes them.
 WAITING: Final = 0  # being served, or waiting for something

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 
 from minikafka.runtime.tasks import Scope
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.port")
 
 NewProtocol = Callable[[], asyncio.BaseProtocol]
 

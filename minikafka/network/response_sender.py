@@ -30,7 +30,7 @@ from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.descriptors import descriptor_shares
 from minikafka.runtime.disk import FileRegion
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.response_sender")
 
 _pack_size = Struct(">i").pack
 

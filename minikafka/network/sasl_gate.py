@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from minikafka.network.request_receiver import RequestReceiver, RequestServer
     from minikafka.security.sasl.listener import SaslListener
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.sasl_gate")
 
 LOGIN_TIMEOUT_S: Final = 30.0
 PENDING_MAX: Final = 10_000

@@ -21,7 +21,7 @@ from minikafka.network.tls_transport import TlsTransport
 from minikafka.runtime.tasks import yield_to_loop
 from minikafka.security.listener import PLAINTEXT, ListenerSecurity
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("minikafka.network.server")
 
 _CHECKS_PER_IDLE_TIME: Final = 20
 _CHECK_MS_MAX: Final = 30_000

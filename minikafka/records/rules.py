@@ -2,7 +2,6 @@
 
 from minikafka.records.batch import CREATE_TIME, LOG_APPEND_TIME
 from minikafka.records.compression import CODEC_NAMES
-from minikafka.settings.topic import TopicSettings
 
 _TIMESTAMP_TYPES = {"CreateTime": CREATE_TIME, "LogAppendTime": LOG_APPEND_TIME}
 
@@ -53,19 +52,3 @@ class ProduceRules:
         self.before_max_ms = before_max_ms
         self.after_max_ms = after_max_ms
         self.compacted = compacted
-
-
-def produce_rules(settings: TopicSettings) -> ProduceRules:
-    """The settings of a topic that decide over a produced batch."""
-    return ProduceRules(
-        max_message_bytes=settings.max_message_bytes,
-        segment_bytes=settings.segment_bytes,
-        compression_type=settings.compression_type,
-        gzip_level=settings.compression_gzip_level,
-        lz4_level=settings.compression_lz4_level,
-        zstd_level=settings.compression_zstd_level,
-        timestamp_type=settings.message_timestamp_type,
-        before_max_ms=settings.message_timestamp_before_max_ms,
-        after_max_ms=settings.message_timestamp_after_max_ms,
-        compacted="compact" in settings.cleanup_policy,
-    )

@@ -22,7 +22,7 @@ from uuid import UUID
 from minikafka.metadata.image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import LOG_APPEND_TIME, BatchHeader
-from minikafka.records.rules import produce_rules
+from minikafka.records.rules import ProduceRules
 from minikafka.replication.appended import Appended
 from minikafka.replication.leader.follower_state import NEVER_MS, Follower
 from minikafka.replication.throttling import lists_replica
@@ -127,7 +127,7 @@ class Partition:
     def configure(self, settings: TopicSettings) -> None:
         """Take new topic settings; the next append is checked by them."""
         self.log.settings = settings
-        self.rules = produce_rules(settings)
+        self.rules = _produce_rules(settings)
         self.effective_min_isr = min(settings.min_insync_replicas, len(self.replicas)) or 1
         is_listed = partial(lists_replica, partition=self.index, broker_id=self.node_id)
         self.throttled_as_leader = is_listed(settings.leader_replication_throttled_replicas)
@@ -347,3 +347,19 @@ class Partition:
         if offset > self.log.log_start_offset:
             self.log.advance_log_start(offset)
         return self.log.log_start_offset
+
+
+def _produce_rules(settings: TopicSettings) -> ProduceRules:
+    """The settings of a topic that decide over a produced batch."""
+    return ProduceRules(
+        max_message_bytes=settings.max_message_bytes,
+        segment_bytes=settings.segment_bytes,
+        compression_type=settings.compression_type,
+        gzip_level=settings.compression_gzip_level,
+        lz4_level=settings.compression_lz4_level,
+        zstd_level=settings.compression_zstd_level,
+        timestamp_type=settings.message_timestamp_type,
+        before_max_ms=settings.message_timestamp_before_max_ms,
+        after_max_ms=settings.message_timestamp_after_max_ms,
+        compacted="compact" in settings.cleanup_policy,
+    )
