@@ -22,8 +22,6 @@ from harness.broker import free_port
 from harness.peer import NOW_MS, Peer, Topic, batch_of, fetch_request, framed
 
 from bench.storage.traffic import produce_when_ready
-from minikafka.broker.banner import Addresses
-from minikafka.broker.process import run_broker
 from minikafka.protocol.messages import (
     consumer_group_describe,
     create_topics,
@@ -45,8 +43,10 @@ from minikafka.protocol.messages import (
     share_group_describe,
 )
 from minikafka.protocol.types import Message
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.presets import ALONE, DEV
+from minikafka.server.node.banner import Addresses
+from minikafka.server.node.process import run_broker
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.presets import ALONE, DEV
 
 TARGET_MS = 100
 PERIOD_S = 8

@@ -20,7 +20,7 @@ def minikafka() -> int:
 def minikafka_broker() -> int:
     """The broker alone."""
     try:
-        from minikafka.broker.main import main
+        from minikafka.server.node.main import main
 
         return main()
     except KeyboardInterrupt:

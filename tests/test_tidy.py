@@ -58,14 +58,24 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/runtime/clock.py", rules.waiting, "sleep(0)", "after a jump the loop settles"),
     ("minikafka/runtime/tasks.py", rules.waiting, "sleep(0)", "one turn, for very short slices"),
     ("minikafka/runtime/local_disk.py", rules.imports, "ThreadPoolExecutor", _OPTIONAL),
-    ("minikafka/dispatch/dispatcher.py", rules.exceptions, "Exception", _SUPERVISION),
-    ("minikafka/dispatch/long_responses.py", rules.exceptions, "Exception", _SUPERVISION),
-    ("minikafka/dispatch/handlers.py", rules.imports, "import_module", "handlers load late"),
-    ("minikafka/dispatch/handlers.py", rules.module_state, "_registered", _COMPILED),
-    ("minikafka/network/exchange.py", rules.exceptions, "Exception", _SUPERVISION),
-    ("minikafka/replication/purgatory.py", rules.exceptions, "Exception", _PARKED),
-    ("minikafka/replication/storage/log_cleaner.py", rules.exceptions, "Exception", _PERIODIC),
-    ("minikafka/replication/storage/maintenance.py", rules.exceptions, "Exception", _PERIODIC),
+    ("minikafka/server/dispatch/dispatcher.py", rules.exceptions, "Exception", _SUPERVISION),
+    ("minikafka/server/dispatch/long_responses.py", rules.exceptions, "Exception", _SUPERVISION),
+    ("minikafka/server/dispatch/handlers.py", rules.imports, "import_module", "handlers load late"),
+    ("minikafka/server/dispatch/handlers.py", rules.module_state, "_registered", _COMPILED),
+    ("minikafka/server/network/exchange.py", rules.exceptions, "Exception", _SUPERVISION),
+    ("minikafka/server/replication/purgatory.py", rules.exceptions, "Exception", _PARKED),
+    (
+        "minikafka/server/replication/storage/log_cleaner.py",
+        rules.exceptions,
+        "Exception",
+        _PERIODIC,
+    ),
+    (
+        "minikafka/server/replication/storage/maintenance.py",
+        rules.exceptions,
+        "Exception",
+        _PERIODIC,
+    ),
     ("minikafka/cli/main.py", rules.imports, "", "a tool loads when it is called"),
     ("minikafka/cli/commands/console/starting.py", rules.imports, "ConsoleThread", _OPTIONAL),
     ("minikafka/console/reading/registry.py", rules.imports, "", _OPTIONAL),
@@ -77,13 +87,13 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/experiments/lab/tls.py", rules.imports, "Authority", _OPTIONAL),
     ("minikafka/experiments/report/files.py", rules.imports, "charts", _OPTIONAL),
     ("minikafka/sim/*", rules.exceptions, "Exception", "the loop outlives what runs on it"),
-    ("minikafka/broker/main.py", rules.imports, "run_command", "it prepares for the imports"),
-    ("minikafka/broker/broker.py", rules.imports, "MetricsEndpoint", _OPTIONAL),
-    ("minikafka/broker/process.py", rules.imports, "notifying_systemd", _OPTIONAL),
-    ("minikafka/broker/log_output.py", rules.imports, "json", _OPTIONAL),
-    ("minikafka/broker/banner.py", rules.imports, "json", _OPTIONAL),
-    ("minikafka/raft/election_state.py", rules.imports, "json", _OPTIONAL),
-    ("minikafka/broker/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
+    ("minikafka/server/node/main.py", rules.imports, "run_command", "it prepares for the imports"),
+    ("minikafka/server/node/broker.py", rules.imports, "MetricsEndpoint", _OPTIONAL),
+    ("minikafka/server/node/process.py", rules.imports, "notifying_systemd", _OPTIONAL),
+    ("minikafka/server/node/log_output.py", rules.imports, "json", _OPTIONAL),
+    ("minikafka/server/node/banner.py", rules.imports, "json", _OPTIONAL),
+    ("minikafka/server/raft_core/election_state.py", rules.imports, "json", _OPTIONAL),
+    ("minikafka/server/node/command.py", rules.imports, "TemporaryDirectory", _OPTIONAL),
     ("minikafka/testing/timing.py", rules.repeatable, "time.", "a test waits in real time"),
     ("minikafka/testing/client_loop.py", rules.supervised, "threads", "a loop beside the test's"),
     ("minikafka/testing/clients.py", rules.supervised, "futures", "they wait for that loop"),
@@ -97,17 +107,37 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/testing/node/queues.py", rules.imports, "ShareShard", "with the first queue"),
     ("minikafka/testing/node/request_faults.py", rules.imports, "inside", "with the first queue"),
     ("minikafka/testing/node/main.py", rules.exceptions, "Exception", "raised in the test"),
-    ("minikafka/broker/process.py", rules.imports, "uvloop", _OPTIONAL),
-    ("minikafka/broker/process.py", rules.supervised, ".create_task", "the start itself: awaited"),
-    ("minikafka/coordinators/group_service.py", rules.imports, "Shard", "with the first group"),
-    ("minikafka/coordinators/share_service.py", rules.imports, "Shard", "with the first queue"),
+    ("minikafka/server/node/process.py", rules.imports, "uvloop", _OPTIONAL),
     (
-        "minikafka/services/node_services.py",
+        "minikafka/server/node/process.py",
+        rules.supervised,
+        ".create_task",
+        "the start itself: awaited",
+    ),
+    (
+        "minikafka/server/coordinators/group_service.py",
         rules.imports,
-        "services.share",
+        "Shard",
+        "with the first group",
+    ),
+    (
+        "minikafka/server/coordinators/share_service.py",
+        rules.imports,
+        "Shard",
         "with the first queue",
     ),
-    ("minikafka/coordinators/group/kinds.py", rules.imports, "Group", "with the first of its kind"),
+    (
+        "minikafka/server/broker_services/node_services.py",
+        rules.imports,
+        "broker_services.share",
+        "with the first queue",
+    ),
+    (
+        "minikafka/server/coordinators/group/kinds.py",
+        rules.imports,
+        "Group",
+        "with the first of its kind",
+    ),
     ("minikafka/protocol/apis.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/catalogue.py", rules.imports, "import_module", _BY_NAME),
     ("minikafka/protocol/*_records.py", rules.imports, "import_module", _BY_NAME),
@@ -118,11 +148,11 @@ EXCUSED: tuple[tuple[str, Rule, str, str], ...] = (
     ("minikafka/records/crc.py", rules.imports, "crc32c", _OPTIONAL),
     ("minikafka/runtime/preallocation.py", rules.imports, "ctypes", "once a log is large"),
     ("minikafka/runtime/late_imports.py", rules.imports, "import_module", "what it is for"),
-    ("minikafka/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
-    ("minikafka/security/sasl/node*.py", rules.imports, "", _OPTIONAL),
-    ("minikafka/security/node.py", rules.imports, "SslFactory", _OPTIONAL),
-    ("minikafka/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
-    ("minikafka/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
+    ("minikafka/server/security/node.py", rules.imports, "NodeSasl", _OPTIONAL),
+    ("minikafka/server/security/sasl/node*.py", rules.imports, "", _OPTIONAL),
+    ("minikafka/server/security/node.py", rules.imports, "SslFactory", _OPTIONAL),
+    ("minikafka/server/security/tls/pkcs12.py", rules.imports, "cryptography", _OPTIONAL),
+    ("minikafka/server/settings/broker.py", rules.imports, "difflib", _OPTIONAL),
 )
 
 
@@ -236,13 +266,13 @@ PLANTED = {
 PLANTED_IN_TWO = {
     "a class that inherits half of its 30 methods": (
         "'''doc'''\nclass Half:\n" + "".join(f"    def a{n}(self): pass\n" for n in range(15)),
-        "'''doc'''\nfrom minikafka.log.first import Half\nclass Whole(Half):\n"
+        "'''doc'''\nfrom minikafka.server.log.first import Half\nclass Whole(Half):\n"
         + "".join(f"    def b{n}(self): pass\n" for n in range(15)),
     ),
     "two files that import each other, one of them for a type": (
         "'''doc'''\nfrom typing import TYPE_CHECKING\n"
-        "if TYPE_CHECKING:\n    from minikafka.log.second import C\n",
-        "'''doc'''\nimport minikafka.log.first\nclass C: pass\n",
+        "if TYPE_CHECKING:\n    from minikafka.server.log.second import C\n",
+        "'''doc'''\nimport minikafka.server.log.first\nclass C: pass\n",
     ),
 }
 INNOCENT = """'''doc'''
@@ -276,19 +306,25 @@ def alone(path: str, source: str) -> Module:
 
 @pytest.mark.parametrize("what", PLANTED)
 def test_the_rules_find_what_was_planted(what: str) -> None:
-    assert offences(alone("minikafka/log/planted.py", PLANTED[what])) != []
+    assert offences(alone("minikafka/server/log/planted.py", PLANTED[what])) != []
 
 
 @pytest.mark.parametrize("what", PLANTED_IN_TWO)
 def test_the_rules_see_what_one_file_takes_from_another(what: str) -> None:
     first, second = PLANTED_IN_TWO[what]
-    both = Project({"minikafka/log/first.py": first, "minikafka/log/second.py": second})
-    assert offences(both.module("minikafka/log/second.py")) != []
-    assert offences(alone("minikafka/log/second.py", second)) == []
+    both = Project(
+        {"minikafka/server/log/first.py": first, "minikafka/server/log/second.py": second}
+    )
+    assert offences(both.module("minikafka/server/log/second.py")) != []
+    assert offences(alone("minikafka/server/log/second.py", second)) == []
 
 
 def test_shapeless_names_are_found() -> None:
-    for path in ("minikafka/api/utils.py", "bench/base.py", "minikafka/log_helpers/index.py"):
+    for path in (
+        "minikafka/server/api/utils.py",
+        "bench/base.py",
+        "minikafka/log_helpers/index.py",
+    ):
         assert offences(alone(path, "'''doc'''\n")) != []
 
 
@@ -304,4 +340,4 @@ def test_private_places_are_found() -> None:
 
 
 def test_code_that_keeps_the_rules_passes() -> None:
-    assert offences(alone("minikafka/api/innocent.py", INNOCENT)) == []
+    assert offences(alone("minikafka/server/api/innocent.py", INNOCENT)) == []

@@ -15,7 +15,7 @@ from bench.scenario import Work
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.testing.security.keys import jaas_entry
 
 WITH_ACLS = "with ACLs"

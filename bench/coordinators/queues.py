@@ -9,12 +9,12 @@ from harness.peer import Topic, batch_of
 
 from bench.scenario import Figure, Figures, Scenario, measured
 from bench.storage.traffic import connect, create, produce_when_ready
-from minikafka.metadata.image import GROUP_RESOURCE
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from minikafka.server.metadata.image import GROUP_RESOURCE
 
 WORKERS = PARTITIONS = 4
 BATCH_RECORDS = 150

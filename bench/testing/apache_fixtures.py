@@ -7,7 +7,7 @@ import pytest
 from harness.broker import RunningBroker, Software
 from harness.cluster import RunningCluster
 
-from minikafka.settings.presets import DEV, replicated
+from minikafka.server.settings.presets import DEV, replicated
 from minikafka.testing import connect
 from minikafka_client import Admin
 

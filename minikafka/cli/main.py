@@ -82,7 +82,7 @@ def main(words: Sequence[str] | None = None) -> int:
             sys.stdout.write(USAGE_TEXT)
             return OK
         case "broker":
-            from minikafka.broker.main import main as run_broker
+            from minikafka.server.node.main import main as run_broker
 
             return run_broker(rest)
         case "completion":

@@ -6,8 +6,6 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from minikafka.broker.configuration import Loaded, load
-from minikafka.broker.configuration_files import read_properties
 from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, examine_addresses
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
@@ -15,17 +13,19 @@ from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.observations import Address, Host, Visit, Voter
 from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, as_client, knock, visit_all
-from minikafka.quorum.storage import OwnAddress
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
-from minikafka.settings.broker import BrokerSettings, Listener
-from minikafka.settings.declare import SettingError
-from minikafka.settings.derived import security_protocols
-from minikafka.settings.keys.listeners import parse_host_and_port
-from minikafka.settings.keys.sasl import system_properties
-from minikafka.settings.text_file import TextFileError
+from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.raft_runtime.storage import OwnAddress
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings, Listener
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.derived import security_protocols
+from minikafka.server.settings.keys.listeners import parse_host_and_port
+from minikafka.server.settings.keys.sasl import system_properties
+from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.config import ClientConfig
 
 _UNSEEN_PROCESS: Final = "the node's open files: its process cannot be seen by this user from here."

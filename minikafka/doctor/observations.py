@@ -7,8 +7,8 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
-    from minikafka.log.checkpoints import MetaProperties
     from minikafka.operations import GroupLag, Health
+    from minikafka.server.log.checkpoints import MetaProperties
     from minikafka_client import FeatureLevels, LogDirDescription, Node, TopicPartition
 
 ANOTHER_NODE: Final = -1

@@ -5,11 +5,11 @@ import asyncio
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from minikafka.broker.broker import Broker
-from minikafka.broker.server import StartError
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.node.broker import Broker
+from minikafka.server.node.server import StartError
+from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import DirectoryNode, FileNode
 from minikafka.sim.loop import SimLoop

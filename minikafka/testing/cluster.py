@@ -8,10 +8,10 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, Self
 
-from minikafka.metadata.topic_names import (
+from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.server.metadata.topic_names import (
     INTERNAL_TOPICS,
 )
-from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.testing.active_faults import ActiveFaults
 from minikafka.testing.awaitable import awaitable, in_thread
 from minikafka.testing.defaults import DEFAULTS

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 from itertools import count
 from typing import Any, NamedTuple
 
-from minikafka.metadata.topic_names import INTERNAL_TOPICS
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.testing.ipc.shared_files import count_of
 from minikafka.testing.ipc.specs import (
     LogState,

@@ -118,7 +118,7 @@ def test_a_port_that_is_taken_ends_the_start_with_the_name_of_the_setting():
         words = ["--dev", "--port=0", f"--metrics-port={port}"]
         words.append("--override=minikafka.metrics.host=localhost")
         ended = subprocess.run(
-            [sys.executable, "-m", "minikafka.broker.main", *words],
+            [sys.executable, "-m", "minikafka.broker", *words],
             cwd=PROJECT,
             capture_output=True,
             text=True,

@@ -15,12 +15,12 @@ from harness.any_message import error_codes, request_of
 from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic
 
-from minikafka.api.served_apis import served_apis
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.produce import ProduceRequest
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import CODEC_MODULES, Codec
+from minikafka.server.api.served_apis import served_apis
 
 OTHER_VERSION = "raise ImportError('this is another version')\n"
 PATIENCE_S = 60.0

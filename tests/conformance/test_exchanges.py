@@ -17,12 +17,12 @@ from uuid import UUID
 import pytest
 from harness.broker import RunningBroker
 
-from minikafka.api.served_apis import SERVED
 from minikafka.protocol.apis import ApiKey, response_class, response_header_version
 from minikafka.protocol.codec import decode
 from minikafka.protocol.messages.create_topics import CreateTopicsResponse
 from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Struct
+from minikafka.server.api.served_apis import SERVED
 
 RECORDED = Path(__file__).parents[3] / "shared" / "kafka" / "exchanges.jsonl"
 

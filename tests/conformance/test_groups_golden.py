@@ -8,14 +8,14 @@ from random import Random
 
 import pytest
 
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
-from minikafka.log.partition_log import PartitionLog
-from minikafka.metadata.image import MetadataImage
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs" / "data"
 

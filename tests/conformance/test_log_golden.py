@@ -13,15 +13,15 @@ from typing import Any
 
 import pytest
 
-from minikafka.log.checkpoints import LEADER_EPOCHS, decode_leader_epochs, decode_offsets
-from minikafka.log.directory import LogDirectory
-from minikafka.log.partition_directories import METADATA_TOPIC
-from minikafka.log.partition_log import PartitionLog
-from minikafka.log.producers.snapshots import decode_snapshot, encode_snapshot
 from minikafka.records.batch import has_valid_crc, read_header
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.log.checkpoints import LEADER_EPOCHS, decode_leader_epochs, decode_offsets
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.partition_directories import METADATA_TOPIC
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs"
 WALL_MS = 1_795_375_800_000

@@ -15,19 +15,19 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.controller.controller import ClusterController
-from minikafka.controller.decision import ControllerRequestContext
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.loader import MetadataLoader
-from minikafka.metadata.snapshot import snapshot_records
 from minikafka.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from minikafka.protocol.metadata_records import decode_record, encode_record
 from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
-from minikafka.quorum.batches import MetadataBatch
-from minikafka.raft.snapshots import Snapshot
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.loader import MetadataLoader
+from minikafka.server.metadata.snapshot import snapshot_records
+from minikafka.server.raft_core.snapshots import Snapshot
+from minikafka.server.raft_runtime.batches import MetadataBatch
+from minikafka.server.settings.broker import BrokerSettings
 
 GOLDEN = Path(__file__).resolve().parents[3] / "shared/kafka/golden-logs/data/__cluster_metadata-0"
 pytestmark = pytest.mark.skipif(not GOLDEN.exists(), reason="no recorded Kafka log here")

@@ -19,10 +19,10 @@ from unit.network.rig import (
     until,
 )
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.memory_pool import SCRATCH_BYTES
-from minikafka.network.server import Server
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.memory_pool import SCRATCH_BYTES
+from minikafka.server.network.server import Server
 
 MIB = 1 << 20
 

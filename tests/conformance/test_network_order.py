@@ -16,9 +16,9 @@ from unit.network.rig import (
     until,
 )
 
-from minikafka.network.client_connection import ClientConnection
-from minikafka.network.exchange import Exchange
 from minikafka.protocol.errors import ProtocolError
+from minikafka.server.network.client_connection import ClientConnection
+from minikafka.server.network.exchange import Exchange
 
 
 class Service:

@@ -22,10 +22,10 @@ from unit.network.rig import (
     until,
 )
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.region_sender import Part
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.region_sender import Part
 
 
 def content(parts: Sequence[Part]) -> bytes:

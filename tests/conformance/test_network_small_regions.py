@@ -17,8 +17,8 @@ from unit.network.rig import (
     until,
 )
 
-from minikafka.network.region_sender import Part
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.server.network.region_sender import Part
 
 SMALL = 49_767  # three batches of 16 KiB
 

@@ -20,8 +20,8 @@ from unit.network.rig import (
     until,
 )
 
-from minikafka.network.exchange import Exchange
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
+from minikafka.server.network.exchange import Exchange
 
 MIB = 1 << 20
 

@@ -222,7 +222,7 @@ class RunningBroker:
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
             return apache.server_command(self.properties_file, self.jvm_flags)
-        return [sys.executable, "-m", "minikafka.broker.main", str(self.properties_file)]
+        return [sys.executable, "-m", "minikafka.broker", str(self.properties_file)]
 
     def _until_answered(
         self, what: str, question: Callable[[Wire], object], deadline: float

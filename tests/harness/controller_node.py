@@ -11,23 +11,23 @@ from typing import Any
 
 import pytest
 
-from minikafka.controller.controller import ClusterController
-from minikafka.controller_server.quorum_controller import QuorumController
-from minikafka.metadata.features import METADATA_VERSION, SUPPORTED
 from minikafka.protocol.messages import broker_heartbeat, broker_registration
 from minikafka.protocol.messages.create_topics import (
     CreatableTopic,
     CreatableTopicResult,
     CreateTopicsRequest,
 )
-from minikafka.quorum.manager import RaftManager
-from minikafka.quorum.storage import prepare_storage
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
-from minikafka.security.node import NodeSecurity
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_runtime.quorum_controller import QuorumController
+from minikafka.server.metadata.features import METADATA_VERSION, SUPPORTED
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.raft_runtime.storage import prepare_storage
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
 
 
 class GatedDisk(LocalDisk):

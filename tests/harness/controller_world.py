@@ -14,13 +14,6 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
-from minikafka.controller.activation import bootstrap_feature_records
-from minikafka.controller.controller import ClusterController
-from minikafka.controller.decision import ControllerRequestContext
-from minikafka.metadata.features import ELIGIBLE_LEADER_REPLICAS, SUPPORTED
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.loader import MetadataLoader
-from minikafka.metadata.topic_image import NO_LEADER, PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import alter_partition, alter_partition_reassignments
 from minikafka.protocol.messages.broker_heartbeat import (
@@ -38,14 +31,21 @@ from minikafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.controller_core.activation import bootstrap_feature_records
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.metadata.features import ELIGIBLE_LEADER_REPLICAS, SUPPORTED
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.loader import MetadataLoader
+from minikafka.server.metadata.topic_image import NO_LEADER, PartitionImage
+from minikafka.server.settings.broker import BrokerSettings
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from minikafka.controller.decision import Decision
-    from minikafka.metadata.record_types import MetadataRecord
     from minikafka.protocol.types import Message
+    from minikafka.server.controller_core.decision import Decision
+    from minikafka.server.metadata.record_types import MetadataRecord
 
 CLUSTER_ID: Final = "4L6g3nShT-eMCtK--X86sw"
 CONTROLLER_ID: Final = 100

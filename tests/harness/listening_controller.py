@@ -7,15 +7,15 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from minikafka.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.controller_server.node_to_controller import NodeToControllerChannel
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.network.listeners import Listeners
-from minikafka.security.channel_builder import ChannelBuilder
-from minikafka.services.node_services import ControllerServices
-from minikafka.settings.keys.listeners import Listener
+from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
+from minikafka.server.broker_services.node_services import ControllerServices
+from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.network.listeners import Listeners
+from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.settings.keys.listeners import Listener
 
 NOBODY = -1
 

@@ -80,7 +80,7 @@ class Machine:
     def borrow_software(self) -> None:
         """In the place of the first block of "Install", which takes pip's time."""
         (self.root / "borrowed").touch()
-        broker = [sys.executable, "-m", "minikafka.broker.main"]
+        broker = [sys.executable, "-m", "minikafka.broker"]
         self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
         self.add_program("/usr/local/bin/minikafka", [sys.executable, "-m", "minikafka"])
 

@@ -13,26 +13,26 @@ import asyncio
 from collections.abc import Callable
 from random import Random
 
-from minikafka.api.served_apis import SERVED_BY_CONTROLLER
-from minikafka.controller.controller import ClusterController
-from minikafka.controller_server.quorum_controller import QuorumController
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import CLIENT_METRICS_RESOURCE, MetadataImage
-from minikafka.network.listeners import Listeners
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
-from minikafka.quorum.batches import MetadataBatch, decode_batches
-from minikafka.quorum.manager import RaftManager
-from minikafka.quorum.storage import prepare_storage
-from minikafka.raft.election_state import FILE_NAME, ElectionState
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.tasks import Scope
-from minikafka.security.node import NodeSecurity
-from minikafka.services.node_services import ControllerServices
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
+from minikafka.server.broker_services.node_services import ControllerServices
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_runtime.quorum_controller import QuorumController
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import CLIENT_METRICS_RESOURCE, MetadataImage
+from minikafka.server.network.listeners import Listeners
+from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
+from minikafka.server.raft_runtime.batches import MetadataBatch, decode_batches
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.raft_runtime.storage import prepare_storage
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.inode import DirectoryNode, FileNode
 from minikafka.sim.loop import SimLoop

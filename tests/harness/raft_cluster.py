@@ -26,7 +26,9 @@ from minikafka.protocol.messages.remove_raft_voter import (
     RemoveRaftVoterResponse,
 )
 from minikafka.protocol.types import Message
-from minikafka.raft.effects import (
+from minikafka.records.batch import assign_offsets, read_header, walk
+from minikafka.records.builder import build_batch
+from minikafka.server.raft_core.effects import (
     Committed,
     ControlBatch,
     DataBatch,
@@ -38,8 +40,8 @@ from minikafka.raft.effects import (
     Request,
     SendApiVersions,
 )
-from minikafka.raft.election_state import ElectionState
-from minikafka.raft.events import (
+from minikafka.server.raft_core.election_state import ElectionState
+from minikafka.server.raft_core.events import (
     ApiVersionsReceived,
     AppendRequested,
     Event,
@@ -52,13 +54,11 @@ from minikafka.raft.events import (
     Started,
     TimerFired,
 )
-from minikafka.raft.follower import voter_set_changes
-from minikafka.raft.node import RaftNode
-from minikafka.raft.snapshots import control_batch
-from minikafka.raft.states import FollowerState
-from minikafka.raft.voters import KRAFT_VERSIONS, Voter, VoterSet, VoterSetHistory
-from minikafka.records.batch import assign_offsets, read_header, walk
-from minikafka.records.builder import build_batch
+from minikafka.server.raft_core.follower import voter_set_changes
+from minikafka.server.raft_core.node import RaftNode
+from minikafka.server.raft_core.snapshots import control_batch
+from minikafka.server.raft_core.states import FollowerState
+from minikafka.server.raft_core.voters import KRAFT_VERSIONS, Voter, VoterSet, VoterSetHistory
 
 REQUEST_TIMEOUT_MS = 2000
 ROUNDS = 25

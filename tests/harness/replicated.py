@@ -11,17 +11,8 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 from uuid import UUID, uuid5
 
-from minikafka.api.served_apis import SERVED
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.log.checkpoints import MetaProperties
-from minikafka.log.directory import LogDirectory
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.alter_partition import (
     AlterPartitionRequest,
@@ -50,20 +41,29 @@ from minikafka.protocol.types import Message
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.record import decode_records
-from minikafka.replication.fetch_session import FetchSessionCache
-from minikafka.replication.follower.fetcher_context import FetcherContext
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
-from minikafka.replication.replica_manager import ReplicaManager
-from minikafka.replication.storage.log_flusher import LogFlusher
-from minikafka.replication.storage.maintenance import Maintenance
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.entropy import random_source
 from minikafka.runtime.tasks import Scope
-from minikafka.security.node import NodeSecurity
-from minikafka.services.node_services import BrokerServices
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.keys.replication import RACK_AWARE
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
+from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.follower.fetcher_context import FetcherContext
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.replica_manager import ReplicaManager
+from minikafka.server.replication.storage.log_flusher import LogFlusher
+from minikafka.server.replication.storage.maintenance import Maintenance
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.loop import SimLoop, simulation

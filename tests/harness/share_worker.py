@@ -11,7 +11,6 @@ from typing import Any, TypeVar
 from harness.consumer_scenario import Body, World, scenario
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.coordinators.share.state import SharePartitionKey, StateBatch
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import initialize_share_group_state as initialize
@@ -22,8 +21,9 @@ from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.types import ZERO_UUID, Message
 from minikafka.records.batch import walk
-from minikafka.services.share.persister import COORDINATOR_AWAY
-from minikafka.services.share.state_apis import STATE_APIS
+from minikafka.server.broker_services.share.persister import COORDINATOR_AWAY
+from minikafka.server.broker_services.share.state_apis import STATE_APIS
+from minikafka.server.coordinators.share.state import SharePartitionKey, StateBatch
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
 T = TypeVar("T")

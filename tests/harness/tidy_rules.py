@@ -87,7 +87,7 @@ class Project:
 
 
 def _dotted(path: str) -> str:
-    """`minikafka.api.partitions.fetch` for its path: the name by which others import it."""
+    """`minikafka.server.api.partitions.fetch` for its path: the name by which others import it."""
     parts = PurePosixPath(path).with_suffix("").parts
     return ".".join(parts[parts[0] in {"clients", "tests"} :]).removesuffix(".__init__")
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from uuid import UUID
 
-from minikafka.controller_server.liveness import BrokerLiveness
-from minikafka.metadata.broker_image import BrokerImage, Endpoint
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
 from minikafka.runtime.tasks import Scope
+from minikafka.server.controller_runtime.liveness import BrokerLiveness
+from minikafka.server.metadata.broker_image import BrokerImage, Endpoint
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
 
 
 class Watched:

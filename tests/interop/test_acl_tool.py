@@ -6,7 +6,7 @@ import confluent_kafka
 from harness.broker import RunningBroker
 from harness.java import tool
 
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,

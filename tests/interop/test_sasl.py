@@ -27,7 +27,7 @@ from harness.logins import (
 from harness.peer import Peer
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
-from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 
 JAAS = {
     "PLAIN": f'{PLAIN} username="alice" password="alice-secret";',

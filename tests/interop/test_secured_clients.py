@@ -12,7 +12,7 @@ from harness.logins import SETTINGS, SHA_256, SHA_512, password_change
 from harness.members import LIBRARIES, OUR_SDK, Library, member_class
 from harness.peer import Peer
 
-from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 
 pytestmark = pytest.mark.secured
 

@@ -9,18 +9,18 @@ from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
 
-import minikafka.log.batches
-import minikafka.log.producers.snapshots
-import minikafka.log.reading
-import minikafka.log.recovery
-import minikafka.log.segment
-from minikafka.log.appending import LogAppender
-from minikafka.log.batches import find_batch
-from minikafka.log.directory_checkpoints import DirectoryCheckpoints
-from minikafka.log.leader_epochs import LeaderEpochs
-from minikafka.log.producers.snapshots import ProducerSnapshots
-from minikafka.log.segment import Segment
-from minikafka.log.unflushed_files import UnflushedFiles
+import minikafka.server.log.batches
+import minikafka.server.log.producers.snapshots
+import minikafka.server.log.reading
+import minikafka.server.log.recovery
+import minikafka.server.log.segment
+from minikafka.server.log.appending import LogAppender
+from minikafka.server.log.batches import find_batch
+from minikafka.server.log.directory_checkpoints import DirectoryCheckpoints
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.segment import Segment
+from minikafka.server.log.unflushed_files import UnflushedFiles
 
 Mutant = Callable[[], Any]
 
@@ -88,7 +88,7 @@ CRASHES: dict[str, Mutant] = {
     "fsync left out": _instead(UnflushedFiles, "_flush_once", _flush_nothing),
     "names never made durable": _instead(UnflushedFiles, "_take_paths", _take_no_paths),
     "no CRC check in recovery": _instead(
-        minikafka.log.batches, "has_valid_crc", lambda batch: True
+        minikafka.server.log.batches, "has_valid_crc", lambda batch: True
     ),
     "index entry before append": _index_before_append,
     "epoch cache not truncated": _instead(LeaderEpochs, "truncate_from_end", _nothing),
@@ -97,7 +97,7 @@ CRASHES: dict[str, Mutant] = {
         DirectoryCheckpoints, "write_recovery_points", _checkpoint_log_ends
     ),
     "torn tail not cut": _instead(Segment, "truncate_file", _nothing),
-    "segments kept behind a cut": _instead(minikafka.log.recovery, "_drop_from", _nothing),
+    "segments kept behind a cut": _instead(minikafka.server.log.recovery, "_drop_from", _nothing),
     "deletion answered before its checkpoint": _instead(
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
     ),
@@ -109,12 +109,14 @@ CRASHES: dict[str, Mutant] = {
 
 FLIPS: dict[str, Mutant] = {
     "snapshot without CRC": _instead(
-        minikafka.log.producers.snapshots, "crc32c", lambda data: _FitsAnything(0)
+        minikafka.server.log.producers.snapshots, "crc32c", lambda data: _FitsAnything(0)
     ),
-    "index believed": _instead(minikafka.log.segment, "find_batch", _believing_find),
-    "preexisting batches believed": _instead(minikafka.log.reading, "verify_preexisting", _nothing),
+    "index believed": _instead(minikafka.server.log.segment, "find_batch", _believing_find),
+    "preexisting batches believed": _instead(
+        minikafka.server.log.reading, "verify_preexisting", _nothing
+    ),
     "transaction index believed": _instead(
-        minikafka.log.reading,
+        minikafka.server.log.reading,
         "verified_aborted_transactions",
         lambda segments, segment, snapshots: segment.transaction_index.entries(),
     ),

@@ -13,16 +13,16 @@ from typing import Any
 import pytest
 from unit.log.compaction_world import story
 
-from minikafka.log.compaction import batch_filter as compaction_batches
-from minikafka.log.compaction import compaction_pass as compaction
-from minikafka.log.compaction.batch_filter import RecordFilter
-from minikafka.log.compaction.cleaned_transactions import CleanedTransactionMetadata
-from minikafka.log.compaction.compaction_pass import Compaction
-from minikafka.log.compaction.offset_map import OffsetMap
-from minikafka.log.errors import CorruptLogError
-from minikafka.log.segment import Segment
-from minikafka.log.segments import LogSegments
 from minikafka.records.batch import BatchHeader
+from minikafka.server.log.compaction import batch_filter as compaction_batches
+from minikafka.server.log.compaction import compaction_pass as compaction
+from minikafka.server.log.compaction.batch_filter import RecordFilter
+from minikafka.server.log.compaction.cleaned_transactions import CleanedTransactionMetadata
+from minikafka.server.log.compaction.compaction_pass import Compaction
+from minikafka.server.log.compaction.offset_map import OffsetMap
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.segment import Segment
+from minikafka.server.log.segments import LogSegments
 
 Patch = pytest.MonkeyPatch
 STORIES_MAX = 400

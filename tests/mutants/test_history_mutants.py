@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant
 
-from minikafka.quorum.committed import CommittedOffset
-from minikafka.quorum.history_check import HistoryCheck
-from minikafka.quorum.log import RaftLog
+from minikafka.server.raft_runtime.committed import CommittedOffset
+from minikafka.server.raft_runtime.history_check import HistoryCheck
+from minikafka.server.raft_runtime.log import RaftLog
 from minikafka.sim.cluster.lost_disks import GROWN, KEPT, REPLACED, run_lost_disks
 
 

@@ -8,11 +8,11 @@ import pytest
 from harness.quorum_hosts import Violation
 from harness.quorum_weather import SHORT_LOGS, simulate, storm
 
-from minikafka.log.partition_log import PartitionLog
-from minikafka.quorum.log import RaftLog
-from minikafka.quorum.replay import MetadataReplay
-from minikafka.raft.election_state import FILE_NAME, ElectionState
-from minikafka.raft.voters import VoterSet
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
+from minikafka.server.raft_core.voters import VoterSet
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.replay import MetadataReplay
 
 SEEDS = 16
 

@@ -10,15 +10,15 @@ from harness.raft_cluster import RaftCluster, settle, storm
 from harness.raft_voter_storm import storm_with_changes
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.raft import follower
-from minikafka.raft.follower import Follower
-from minikafka.raft.leader import Leader
-from minikafka.raft.leader_state import UNKNOWN_OFFSET, LeaderState
-from minikafka.raft.quorum_state import QuorumState
-from minikafka.raft.states import ProspectiveState, UnattachedState
-from minikafka.raft.vote_handler import VoteHandler
-from minikafka.raft.voter_changes import VoterChanges
-from minikafka.raft.voters import VoterSet, VoterSetHistory
+from minikafka.server.raft_core import follower
+from minikafka.server.raft_core.follower import Follower
+from minikafka.server.raft_core.leader import Leader
+from minikafka.server.raft_core.leader_state import UNKNOWN_OFFSET, LeaderState
+from minikafka.server.raft_core.quorum_state import QuorumState
+from minikafka.server.raft_core.states import ProspectiveState, UnattachedState
+from minikafka.server.raft_core.vote_handler import VoteHandler
+from minikafka.server.raft_core.voter_changes import VoterChanges
+from minikafka.server.raft_core.voters import VoterSet, VoterSetHistory
 
 SEEDS = 10
 FIRST_SEEDS = {"_is_log_up_to_date": 7, "_grant_vote": 2, "truncate": 9}

@@ -13,21 +13,21 @@ from harness.replicated import tell
 from scenarios.replication import isr_stories
 from scenarios.replication import replication_stories as stories
 
-from minikafka.log.directory import LogDirectory
-from minikafka.log.producers.state import ProducerStates
 from minikafka.protocol.errors import ErrorCode
-from minikafka.replication import reading
-from minikafka.replication.fetch_session import FetchSession
-from minikafka.replication.follower import fetcher, truncation
-from minikafka.replication.follower.fetch_session_handler import FetchSessionHandler
-from minikafka.replication.follower.fetcher import ReplicaFetcher
-from minikafka.replication.follower.partition_fetch_state import PartitionFetchState
-from minikafka.replication.leader import isr, isr_manager
-from minikafka.replication.leader.follower_fetches import FollowerFetches
-from minikafka.replication.leader.follower_state import Follower
-from minikafka.replication.leader.isr_manager import IsrManager
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.replication import reading
+from minikafka.server.replication.fetch_session import FetchSession
+from minikafka.server.replication.follower import fetcher, truncation
+from minikafka.server.replication.follower.fetch_session_handler import FetchSessionHandler
+from minikafka.server.replication.follower.fetcher import ReplicaFetcher
+from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
+from minikafka.server.replication.leader import isr, isr_manager
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
+from minikafka.server.replication.leader.follower_state import Follower
+from minikafka.server.replication.leader.isr_manager import IsrManager
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
 from minikafka.sim.errors import SimulationError
 
 

@@ -6,17 +6,17 @@ from typing import NamedTuple
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.coordinators.runtime.latest_records import (
-    Entry,
-    LatestRecords,
-    PendingRecord,
-    UnopenedBatch,
-)
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.control import EndTransactionMarker, end_transaction_batch
 from minikafka.records.record import decode_records
+from minikafka.server.coordinators.runtime.latest_records import (
+    Entry,
+    LatestRecords,
+    PendingRecord,
+    UnopenedBatch,
+)
 
 NO_PRODUCER = -1
 Contents = dict[bytes, bytes | None]

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from unit.network.rig import PRODUCE, framed
 from unit.network.wire import Wire
 
-from minikafka.network.exchange import WAITING, Exchange
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
+from minikafka.server.network.exchange import WAITING, Exchange
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 KIB = 1 << 10
 SIZES = st.one_of(

@@ -8,14 +8,14 @@ import pytest
 from harness.quorum_hosts import SimulatedNode, SimulatedQuorum, values
 from harness.quorum_weather import SHORT_LOGS, simulate, storm
 
-from minikafka.metadata.topic_names import METADATA_TOPIC
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumRequestPartitionData,
     DescribeQuorumRequestTopicData,
 )
-from minikafka.quorum.description import describe_quorum
+from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.server.raft_runtime.description import describe_quorum
 
 
 async def acknowledge(cluster: SimulatedQuorum, count: int) -> None:

@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.coordinators.share.state import StateBatch, combine
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.share_acknowledge import AcknowledgementBatch
-from minikafka.replication.share.acknowledgements import AcknowledgeType
-from minikafka.replication.share.in_flight import FINISHED, RecordState
-from minikafka.replication.share.share_partition import Demand, SharePartition
-from minikafka.settings.group_configs import DeliveryConfig
+from minikafka.server.coordinators.share.state import StateBatch, combine
+from minikafka.server.replication.share.acknowledgements import AcknowledgeType
+from minikafka.server.replication.share.in_flight import FINISHED, RecordState
+from minikafka.server.replication.share.share_partition import Demand, SharePartition
+from minikafka.server.settings.group_configs import DeliveryConfig
 
 SIZE, LOCK_MS, WINDOW = 120, 100, 25
 MEMBERS = "abc"

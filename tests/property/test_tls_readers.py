@@ -9,12 +9,12 @@ from harness.certificates import jks as write_jks
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.tls import jks, pem
-from minikafka.security.tls.certificate import distinguished_name, read_certificate
-from minikafka.security.tls.der import DerError, read_element
-from minikafka.security.tls.entries import StoreError
-from minikafka.security.tls.principal_mapper import SslPrincipalMapper
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls import jks, pem
+from minikafka.server.security.tls.certificate import distinguished_name, read_certificate
+from minikafka.server.security.tls.der import DerError, read_element
+from minikafka.server.security.tls.entries import StoreError
+from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 
 ROOT = Identity("CN=root")
 IDENTITIES = [ROOT, Identity("CN=a", ROOT), Identity("CN=b", Identity("CN=middle", ROOT))]

@@ -17,7 +17,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
-from minikafka.settings.dynamic import is_per_broker
+from minikafka.server.settings.dynamic import is_per_broker
 from minikafka_client import Admin, NewTopic
 from minikafka_client.admin.types import ResourceType
 

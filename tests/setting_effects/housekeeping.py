@@ -4,7 +4,7 @@ import asyncio
 import re
 from pathlib import PurePath
 
-from minikafka.raft.snapshots import parse_snapshot_name
+from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka_client import ResourceType
 from setting_effects.logs import METADATA_LOG
 from setting_effects.probe import probe

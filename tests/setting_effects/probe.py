@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from harness.broker import new_id
 
-from minikafka.settings.broker import find_setting
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.settings.broker import find_setting
+from minikafka.server.settings.topic import TopicSettings
 from minikafka.sim.cluster.topologies import make_nodes
 from minikafka.sim.loop import simulation
 from setting_effects.cluster import Cluster

@@ -2,7 +2,6 @@
 
 import asyncio
 
-from minikafka.coordinators.share.state import SharePartitionKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import initialize_share_group_state as initialize
 from minikafka.protocol.messages import write_share_group_state as write
@@ -10,6 +9,7 @@ from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.records.batch import CODEC_MASK, walk
 from minikafka.records.record import decode_records
+from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka_client import TopicPartition
 from setting_effects.coordinators import OTHER
 from setting_effects.probe import probe

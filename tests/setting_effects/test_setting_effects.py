@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.keys.authorizer import AuthorizerSettings
-from minikafka.settings.keys.sasl import SaslSettings
-from minikafka.settings.keys.ssl import SslSettings
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.authorizer import AuthorizerSettings
+from minikafka.server.settings.keys.sasl import SaslSettings
+from minikafka.server.settings.keys.ssl import SslSettings
 from setting_effects import (
     connections,
     coordinators,
@@ -41,12 +41,12 @@ PROBES = probes_of(
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
-    "minikafka.log.format": "unit/broker/test_log_of_a_process.py",
+    "minikafka.log.format": "unit/node/test_log_of_a_process.py",
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",
     "minikafka.metrics.host": "cluster/test_probes.py",
     "minikafka.metrics.port": "cluster/test_metrics.py",
     "minikafka.send.path": "cluster/test_wire_bad_input.py",
-    "minikafka.uvloop.enable": "unit/broker/test_main_process.py",
+    "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """Settings of minikafka's own, and where they are tested."""
 OF_QUOTAS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}

@@ -15,27 +15,27 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.api.partitions import offsets
-from minikafka.controller.nodes import brokers
-from minikafka.controller.replicas import alter_partition
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.runtime import coordinator_context
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
-from minikafka.log.partition_log import PartitionLog
-from minikafka.log.producers.state import ProducerStates
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.quorum.log import RaftLog
-from minikafka.raft.follower import Follower as RaftFollower
-from minikafka.raft.leader import Leader as RaftLeader
-from minikafka.raft.leader_state import LeaderState, majority_offset
-from minikafka.raft.states import ProspectiveState, UnattachedState
-from minikafka.raft.vote_handler import VoteHandler
-from minikafka.raft.voters import VoterSet
-from minikafka.replication import reading
-from minikafka.replication.follower import fetcher, truncation
-from minikafka.replication.leader import isr, isr_manager
-from minikafka.replication.partition import Partition
+from minikafka.server.api.partitions import offsets
+from minikafka.server.controller_core.nodes import brokers
+from minikafka.server.controller_core.replicas import alter_partition
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.runtime import coordinator_context
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.raft_core.follower import Follower as RaftFollower
+from minikafka.server.raft_core.leader import Leader as RaftLeader
+from minikafka.server.raft_core.leader_state import LeaderState, majority_offset
+from minikafka.server.raft_core.states import ProspectiveState, UnattachedState
+from minikafka.server.raft_core.vote_handler import VoteHandler
+from minikafka.server.raft_core.voters import VoterSet
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.replication import reading
+from minikafka.server.replication.follower import fetcher, truncation
+from minikafka.server.replication.leader import isr, isr_manager
+from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.parameters import FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
 

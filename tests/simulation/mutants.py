@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.broker import log_directories
-from minikafka.log import batches, log_loader, recovery
-from minikafka.log.producers.state import ProducerStates
-from minikafka.log.unflushed_files import UnflushedFiles
-from minikafka.replication.partition import Partition
-from minikafka.replication.storage.absent_logs import AbsentLogs
-from minikafka.replication.storage.log_manager import LogManager
 from minikafka.runtime.buffers import Buffer
+from minikafka.server.log import batches, log_loader, recovery
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.unflushed_files import UnflushedFiles
+from minikafka.server.node import log_directories
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.storage.absent_logs import AbsentLogs
+from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.sim.disk_jobs import DiskJobs
 from minikafka.sim.file import SimFile
 from minikafka.sim.parameters import FAULTS

@@ -7,15 +7,15 @@ from typing import Any
 from simulation.mutant import Mutant, Plant
 from simulation.transaction_mutants import assign_what_others_own, replace, wrap
 
-from minikafka.coordinators.group.assignors import sticky
-from minikafka.coordinators.group.share import partition_states
-from minikafka.coordinators.group.streams import heartbeat
-from minikafka.coordinators.group.streams.group import StreamsGroup
-from minikafka.coordinators.share import records
-from minikafka.coordinators.share.coordinator_shard import ShareCoordinatorShard
-from minikafka.replication.share.log_batches import LogBatches
-from minikafka.replication.share.share_partition import SharePartition
-from minikafka.services.share.led_partition import LedSharePartition
+from minikafka.server.broker_services.share.led_partition import LedSharePartition
+from minikafka.server.coordinators.group.assignors import sticky
+from minikafka.server.coordinators.group.share import partition_states
+from minikafka.server.coordinators.group.streams import heartbeat
+from minikafka.server.coordinators.group.streams.group import StreamsGroup
+from minikafka.server.coordinators.share import records
+from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
+from minikafka.server.replication.share.log_batches import LogBatches
+from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.sim.cluster.cluster import AVAILABLE
 from minikafka.sim.queues.parameters import FAULTS
 from minikafka.sim.queues.queue_checker import GENUINE, LIMITED, NONE_SKIPPED, NOT_AGAIN, ONE_HOLDER

@@ -7,7 +7,7 @@ import pytest
 
 from minikafka.records.batch import assign_offsets, read_header
 from minikafka.records.builder import build_batch
-from minikafka.settings.broker import BrokerSettings, unknown_keys
+from minikafka.server.settings.broker import BrokerSettings, unknown_keys
 from minikafka.sim.cluster.log_files import Batch, LogReader, log_end, sure_end
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
 from minikafka.sim.cluster.partition_checker import CommittedLog

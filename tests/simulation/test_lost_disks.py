@@ -10,8 +10,8 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.quorum.committed import COMMITTED_FILE
+from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.raft_runtime.committed import COMMITTED_FILE
 from minikafka.sim.cluster.lost_disks import MISHAPS, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes

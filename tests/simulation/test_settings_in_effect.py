@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.keys.ssl import SslSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.ssl import SslSettings
+from minikafka.server.settings.topic import TopicSettings
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, NewTopic
@@ -20,7 +20,7 @@ from minikafka_client.admin.types import ResourceType
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from minikafka.broker.broker import Broker
+    from minikafka.server.node.broker import Broker
 
     Check = Callable[[BrokerNode], Coroutine[Any, Any, None]]
 

@@ -7,27 +7,31 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.controller import partitions
-from minikafka.coordinators.group.modern import membership as modern_membership
-from minikafka.coordinators.group.modern import timers as modern_timers
-from minikafka.coordinators.group.offsets import transactional_commits
-from minikafka.coordinators.group.offsets.pending import PendingOffsets
-from minikafka.coordinators.runtime.coordinator_loader import CoordinatorLoader
-from minikafka.coordinators.runtime.latest_records import PendingRecord
-from minikafka.coordinators.transaction import ending, initialization
-from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.coordinators.transaction.transaction import TransactionState
-from minikafka.log.producers.state import ProducerStates
-from minikafka.log.producers.unstable_transactions import UnstableTransactions
-from minikafka.log.producers.verification_state import VerificationState
-from minikafka.log.reading import LogReader
-from minikafka.metadata.topic_names import (
+from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager import (
+    AddPartitionsToTxnManager,
+)
+from minikafka.server.broker_services.transactions.marker_channel_manager import (
+    TransactionMarkerChannelManager,
+)
+from minikafka.server.controller_core import partitions
+from minikafka.server.coordinators.group.modern import membership as modern_membership
+from minikafka.server.coordinators.group.modern import timers as modern_timers
+from minikafka.server.coordinators.group.offsets import transactional_commits
+from minikafka.server.coordinators.group.offsets.pending import PendingOffsets
+from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
+from minikafka.server.coordinators.runtime.latest_records import PendingRecord
+from minikafka.server.coordinators.transaction import ending, initialization
+from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.server.coordinators.transaction.transaction import TransactionState
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.producers.unstable_transactions import UnstableTransactions
+from minikafka.server.log.producers.verification_state import VerificationState
+from minikafka.server.log.reading import LogReader
+from minikafka.server.metadata.topic_names import (
     CONSUMER_OFFSETS_TOPIC,
     INTERNAL_TOPICS,
     TRANSACTION_STATE_TOPIC,
 )
-from minikafka.services.transactions.add_partitions_to_txn_manager import AddPartitionsToTxnManager
-from minikafka.services.transactions.marker_channel_manager import TransactionMarkerChannelManager
 from minikafka.sim.cluster.cluster import AVAILABLE, NO_EXCEPTION
 from minikafka.sim.transactions import group_checker
 from minikafka.sim.transactions.group_checker import EXACTLY_ONCE, OFFSETS, ONE_OWNER

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any, Final
 
-from minikafka.broker.configuration_files import read_properties
 from minikafka.cli.connecting.arguments import DefaultBootstrap
 from minikafka.cli.connecting.client_security import (
     SECURITY_ARGUMENTS,
@@ -20,7 +19,8 @@ from minikafka.cli.connecting.client_security import (
     security_arguments,
 )
 from minikafka.cli.exits import UsageError
-from minikafka.settings.text_file import TextFileError
+from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.options.values import assignors
 
 Arguments = dict[str, Any]

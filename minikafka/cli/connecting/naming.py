@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.operations import Survey, describe_topics, list_groups, partitions_of
-from minikafka.regex.errors import PatternError
-from minikafka.regex.pattern import Pattern
+from minikafka.server.regex.errors import PatternError
+from minikafka.server.regex.pattern import Pattern
 from minikafka_client import BrokerError, GroupListing, TopicPartition
 
 

@@ -18,9 +18,9 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, TypeVar
 
-from minikafka.broker.configuration_files import read_text
 from minikafka.cli.exits import ToolError
-from minikafka.settings.text_file import TextFileError, decode_text
+from minikafka.server.node.configuration_files import read_text
+from minikafka.server.settings.text_file import TextFileError, decode_text
 from minikafka.wording import some_of
 from minikafka_client import TopicPartition
 

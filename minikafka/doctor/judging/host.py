@@ -14,7 +14,7 @@ from minikafka.doctor.observations import Directory, Host, Obstacle, Visit
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
-    from minikafka.settings.broker import BrokerSettings
+    from minikafka.server.settings.broker import BrokerSettings
 
 _USUAL_FILE_LIMIT: Final = 1024
 _CROWDED: Final = 0.8

@@ -11,7 +11,7 @@ from minikafka.doctor.judging.way import obstacle_text
 from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Visit, Voter
 
 if TYPE_CHECKING:
-    from minikafka.settings.broker import BrokerSettings
+    from minikafka.server.settings.broker import BrokerSettings
 
 _NO_MAJORITY: Final = (
     "There is no majority of the voters, without which a node keeps its port closed"

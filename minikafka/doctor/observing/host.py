@@ -15,15 +15,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from minikafka.doctor.observations import Directory, Host, Process
-from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.log.partition_directories import STRAY_SUFFIX
-from minikafka.log.segment_files import LOG_SUFFIX
-from minikafka.quorum.committed import CONFLICT_FILE
-from minikafka.quorum.storage import METADATA_LOG
-from minikafka.raft.election_state import FILE_NAME as QUORUM_STATE
+from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.log.partition_directories import STRAY_SUFFIX
+from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.raft_core.election_state import FILE_NAME as QUORUM_STATE
+from minikafka.server.raft_runtime.committed import CONFLICT_FILE
+from minikafka.server.raft_runtime.storage import METADATA_LOG
 
 if TYPE_CHECKING:
-    from minikafka.settings.broker import BrokerSettings
+    from minikafka.server.settings.broker import BrokerSettings
 
 _LOCK: Final = ".lock"
 _ENTRIES_MAX: Final = 200_000

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 from minikafka.experiments.errors import ExperimentError
 from minikafka.experiments.table import Row
-from minikafka.replication.partition import Partition
+from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.watcher import partitions_of, quorum_of
 from minikafka.sim.errors import SimulationError

@@ -9,19 +9,19 @@ from contextlib import ExitStack, contextmanager
 from functools import wraps
 from typing import Any, Final, NamedTuple
 
-from minikafka.controller_server.liveness import BrokerLiveness
-from minikafka.coordinators.runtime import coordinator_loader
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.log.producers.state import ProducerStates
-from minikafka.log.reading import LogReader
-from minikafka.log.recovery import SegmentRecovery
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.quorum.log import RaftLog
-from minikafka.quorum.manager import RaftManager
-from minikafka.raft.vote_handler import VoteHandler
-from minikafka.replication import reading
-from minikafka.replication.partition import Partition
-from minikafka.replication.storage.full_directories import FullDirectories
+from minikafka.server.controller_runtime.liveness import BrokerLiveness
+from minikafka.server.coordinators.runtime import coordinator_loader
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.reading import LogReader
+from minikafka.server.log.recovery import SegmentRecovery
+from minikafka.server.raft_core.vote_handler import VoteHandler
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.replication import reading
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.storage.full_directories import FullDirectories
 from minikafka_client.consumer.nearest import NearestReplicas
 
 

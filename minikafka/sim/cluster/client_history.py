@@ -7,7 +7,7 @@ committed as soon as it arrives, and again with the logs at the end.
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from minikafka.metadata.image import MetadataImage
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.partition_checker import PartitionChecker
 from minikafka.sim.history import name_of

@@ -5,8 +5,8 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import Any
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.sim.cluster.findings import Findings
 
 

@@ -11,9 +11,9 @@ import asyncio
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.quorum.committed import COMMITTED_FILE, CONFLICT_FILE
 from minikafka.runtime.entropy import random_uuid
+from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.raft_runtime.committed import COMMITTED_FILE, CONFLICT_FILE
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
 from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster

@@ -1,7 +1,7 @@
 """Checks every change of the committed metadata: who is elected leader, who joins an ISR."""
 
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import NO_LEADER, MetadataImage, PartitionImage
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import NO_LEADER, MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.partition_checker import PartitionChecker

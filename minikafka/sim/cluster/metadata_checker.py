@@ -11,15 +11,15 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 from uuid import UUID
 
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.loader import MetadataLoader
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
-from minikafka.raft.control_records import decode_control_record, voter_set_of
-from minikafka.raft.snapshots import parse_snapshot_name
 from minikafka.records.record import decode_records
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.loader import MetadataLoader
+from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
+from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, holds
 from minikafka.sim.inode import DirectoryNode

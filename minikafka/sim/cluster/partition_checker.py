@@ -9,9 +9,9 @@ possible and never in hindsight.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from minikafka.metadata.image import MetadataImage, PartitionImage
 from minikafka.records.batch import BatchHeader
 from minikafka.records.record import decode_records
+from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, holds, log_end, surely_has_identity
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition

@@ -5,12 +5,16 @@ format` leaves them on each machine.
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from minikafka.controller.activation import bootstrap_feature_records
-from minikafka.log.checkpoints import MetaProperties, uuid_text
-from minikafka.quorum.storage import DYNAMIC_KRAFT_VERSION, FirstMetadata, format_directory
-from minikafka.raft.voters import Voter, VoterSet
 from minikafka.runtime.entropy import random_uuid
-from minikafka.settings.keys.replication import RACK_AWARE
+from minikafka.server.controller_core.activation import bootstrap_feature_records
+from minikafka.server.log.checkpoints import MetaProperties, uuid_text
+from minikafka.server.raft_core.voters import Voter, VoterSet
+from minikafka.server.raft_runtime.storage import (
+    DYNAMIC_KRAFT_VERSION,
+    FirstMetadata,
+    format_directory,
+)
+from minikafka.server.settings.keys.replication import RACK_AWARE
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode
 

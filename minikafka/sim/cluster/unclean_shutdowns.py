@@ -9,7 +9,7 @@ of power.
 
 from collections.abc import Callable
 
-from minikafka.metadata.image import PartitionImage
+from minikafka.server.metadata.image import PartitionImage
 from minikafka.sim.cluster.log_files import sure_end, surely_has_identity
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.node import LOG_DIR, BrokerNode

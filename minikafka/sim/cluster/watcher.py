@@ -8,10 +8,10 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from minikafka.broker.broker import Broker
-from minikafka.metadata.topic_names import TRANSACTION_STATE_TOPIC
-from minikafka.quorum.manager import RaftManager
-from minikafka.replication.partition import Partition
+from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.server.node.broker import Broker
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.partition_checker import PartitionChecker, partition_image

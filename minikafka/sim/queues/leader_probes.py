@@ -9,10 +9,10 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.replication.share.acknowledgements import AcknowledgementBatch, runs
-from minikafka.services.share.delayed_share_fetch import DelayedShareFetch
-from minikafka.services.share.led_partition import LedSharePartition, OnWritten
-from minikafka.services.share.partition_manager import SharePartitionManager
+from minikafka.server.broker_services.share.delayed_share_fetch import DelayedShareFetch
+from minikafka.server.broker_services.share.led_partition import LedSharePartition, OnWritten
+from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
+from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch, runs
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.queues.parameters import JOBS, WINDOW
 from minikafka.sim.queues.queue_checker import Leader, QueueChecker

@@ -4,12 +4,12 @@ import asyncio
 from contextlib import closing, suppress
 from typing import Any, Final
 
-from minikafka.metadata.image import GROUP_RESOURCE
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import alter_share_group_offsets as alter
 from minikafka.protocol.messages import delete_records
 from minikafka.protocol.messages import incremental_alter_configs as configs
+from minikafka.server.metadata.image import GROUP_RESOURCE
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.parameters import (
     EVENTS,

@@ -5,8 +5,6 @@ from contextlib import closing
 from itertools import count
 from typing import Any, Final
 
-from minikafka.coordinators.group.streams.records import ACTIVE, STANDBY
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatRequest,
@@ -15,6 +13,8 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
+from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.queues.parameters import APPLICATION, EVENTS, HEARTBEAT_S, JOBS, SESSION_S
 from minikafka.sim.queues.stage import Stage

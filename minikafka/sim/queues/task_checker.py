@@ -4,12 +4,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from minikafka.coordinators.group.streams.records import ACTIVE, STANDBY
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.records.group.streams_group_current_member_assignment_key import (
     StreamsGroupCurrentMemberAssignmentKey,
 )
+from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.queues.parameters import EVENTS_PARTITIONS, JOBS, WorkloadParameters

@@ -9,14 +9,14 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import share_acknowledge, share_fetch
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
-from minikafka.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
-from minikafka.replication.share.acknowledgements import AcknowledgeType
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.sim.cluster.parameters import Random, between
 from minikafka.sim.queues.parameters import GROUP, HEARTBEAT_S, JOBS
 from minikafka.sim.queues.stage import POISON, Stage

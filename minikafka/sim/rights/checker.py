@@ -7,8 +7,6 @@ it at some offset between what its broker must have known when it was asked, and
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
 from minikafka.protocol.acls import (
     WILDCARD,
     WILDCARD_PRINCIPAL,
@@ -19,6 +17,8 @@ from minikafka.protocol.acls import (
 from minikafka.protocol.records.metadata.access_control_entry_record import (
     AccessControlEntryRecord,
 )
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.cluster import SimCluster
 
 WITHOUT_THE_RIGHT: Final = "nothing is done without the right"

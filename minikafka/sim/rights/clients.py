@@ -10,7 +10,6 @@ from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_login import log_in
 from minikafka.channel.sasl_mechanisms import plain
-from minikafka.metadata.image import TOPIC_RESOURCE
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import incremental_alter_configs as configs
@@ -31,6 +30,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
+from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.topologies import LOGIN_PORT
 from minikafka.sim.rights.checker import Attempt, RightsChecker

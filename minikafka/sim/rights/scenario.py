@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.final_state import read_all

@@ -10,10 +10,10 @@ from typing import Any, Final, NamedTuple
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError, ConnectFailed
-from minikafka.coordinators.runtime.coordinator_runtime import partition_for
 from minikafka.protocol.apis import response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.types import Message
+from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.node import PORT
 

@@ -2,7 +2,6 @@
 
 from typing import Final, NamedTuple
 
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -22,6 +21,7 @@ from minikafka.protocol.messages.offset_fetch import (
 )
 from minikafka.records.batch import walk
 from minikafka.records.record import decode_records
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 _JOIN: Final = 0

@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 from typing import Any
 
-from minikafka.coordinators.transaction.transaction import from_record
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.protocol.coordinator_records import GROUP, TRANSACTION, Schemas
 from minikafka.protocol.records.group.consumer_group_current_member_assignment_key import (
     ConsumerGroupCurrentMemberAssignmentKey,
@@ -18,6 +16,8 @@ from minikafka.protocol.records.group.consumer_group_target_assignment_member_va
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.records.control import ControlType, decode_control_key
 from minikafka.records.record import decode_records
+from minikafka.server.coordinators.transaction.transaction import from_record
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.cluster.log_files import Batch
 
 

@@ -5,8 +5,6 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import Final
 
-from minikafka.metadata.features import TRANSACTION_VERSION
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -21,6 +19,8 @@ from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopi
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from minikafka.server.metadata.features import TRANSACTION_VERSION
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
 from minikafka.sim.cluster.fault_injector import WorkloadFault
 from minikafka.sim.cluster.parameters import Random

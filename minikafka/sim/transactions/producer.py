@@ -6,7 +6,6 @@ and keeps its epoch. With version 2 (KIP-890) the leaders add them, and each End
 
 from typing import Final
 
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -27,6 +26,7 @@ from minikafka.protocol.messages.txn_offset_commit import (
 )
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.sim.transactions.client import REQUEST_TIMEOUT_S, Call, ProtocolClient, Route
 from minikafka.sim.transactions.consumer import GroupMember
 

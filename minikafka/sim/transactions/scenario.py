@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
-from minikafka.coordinators.transaction import initialization
-from minikafka.coordinators.transaction.transaction import Transaction
+from minikafka.server.coordinators.transaction import initialization
+from minikafka.server.coordinators.transaction.transaction import Transaction
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.log_files import Batch

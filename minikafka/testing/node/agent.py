@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any, Final
 
-from minikafka.broker.broker import Broker
-from minikafka.broker.server import StartError
-from minikafka.coordinators.runtime.coordinator_runtime import partition_for
-from minikafka.dispatch.dispatcher import Dispatcher, Interceptor
 from minikafka.runtime.entropy import random_source
+from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
+from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.node.broker import Broker
+from minikafka.server.node.server import StartError
 from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import NodeSpec

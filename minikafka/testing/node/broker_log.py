@@ -7,7 +7,7 @@ from copy import copy
 from typing import Final
 
 from minikafka.runtime.printable import printable
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.settings.broker import BrokerSettings
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.network import Network
 

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator, Mapping
 from copy import copy
 from typing import Any, Final
 
-from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.handlers import Api
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.codec import decode
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchableTopicResponse, FetchResponse, PartitionData
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import Api
 from minikafka.testing.ipc.topic_fields import TOPIC_FIELDS
 
 Place = tuple[str, int | None]

@@ -13,13 +13,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from uuid import UUID
 
-from minikafka.log.partition_log import PartitionLog
-from minikafka.log.segment import Segment
-from minikafka.log.segment_files import LOG_SUFFIX
-from minikafka.replication.partition import Partition
-from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.slices import slices_of
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.segment import Segment
+from minikafka.server.log.segment_files import LOG_SUFFIX
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.replica_manager import ReplicaManager
 
 _BACKDATED_MS = 60_000
 _Position = tuple[UUID, int, int]

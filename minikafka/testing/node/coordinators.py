@@ -18,10 +18,10 @@ from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.node.transaction_shard import TransactionShard
 
 if TYPE_CHECKING:
-    from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-    from minikafka.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
-    from minikafka.network.client_connection import ClientConnection
-    from minikafka.services.node_services import BrokerServices
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.network.client_connection import ClientConnection
     from minikafka.testing.ipc.shared_files import EventLog
     from minikafka.testing.ipc.specs import Member, TopicPartition
     from minikafka.testing.node.call import Call

@@ -8,11 +8,11 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.runtime.buffers import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.local_file import LocalFile, OpenFiles
+from minikafka.server.log.segment_files import LOG_SUFFIX
 from minikafka.testing.ipc.specs import DiskFault
 from minikafka.testing.timing import block
 

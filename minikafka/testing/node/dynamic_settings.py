@@ -6,8 +6,6 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 from uuid import UUID
 
-from minikafka.metadata.features import KRAFT_VERSION
-from minikafka.metadata.image import TOPIC_RESOURCE, MetadataImage
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.records.metadata.access_control_entry_record import (
     AccessControlEntryRecord,
@@ -29,6 +27,8 @@ from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
 from minikafka.protocol.types import Message
+from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.metadata.image import TOPIC_RESOURCE, MetadataImage
 
 Settings = Mapping[str, Mapping[Any, Any]]
 

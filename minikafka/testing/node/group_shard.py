@@ -6,26 +6,26 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.group import kinds, records
-from minikafka.coordinators.group.classic import membership
-from minikafka.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
-from minikafka.coordinators.group.classic.subscriptions import read_assignment
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.group.modern.group import ModernGroup
-from minikafka.coordinators.group.modern.member import ModernMember
-from minikafka.coordinators.group.offsets import expiry
-from minikafka.coordinators.group.state import SESSION
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.metadata.image import MetadataImage
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.group import kinds, records
+from minikafka.server.coordinators.group.classic import membership
+from minikafka.server.coordinators.group.classic.group import CONSUMER_PROTOCOL_TYPE
+from minikafka.server.coordinators.group.classic.subscriptions import read_assignment
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.group.modern.group import ModernGroup
+from minikafka.server.coordinators.group.modern.member import ModernMember
+from minikafka.server.coordinators.group.offsets import expiry
+from minikafka.server.coordinators.group.state import SESSION
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.testing.ipc.specs import Member, TopicPartition
 from minikafka.testing.node.shard_writer import ShardWriter
 
 if TYPE_CHECKING:
-    from minikafka.coordinators.group.share.group import ShareGroup
-    from minikafka.coordinators.group.streams.group import StreamsGroup
+    from minikafka.server.coordinators.group.share.group import ShareGroup
+    from minikafka.server.coordinators.group.streams.group import StreamsGroup
 
 SavedOffsets = Mapping[TopicPartition, bytes]
 
@@ -146,7 +146,7 @@ class GroupShard(ShardWriter):
 
     def restore_queue(self, group: str, partitions: Collection[TopicPartition]) -> None:
         """Let it be a share group, of which just these partitions have a state."""
-        from minikafka.coordinators.group.share.group import PartitionStates, ShareGroup
+        from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup
 
         state = self._state
         initialized = {

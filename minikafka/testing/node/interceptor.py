@@ -7,20 +7,25 @@ from copy import copy
 from functools import cache, partial
 from typing import Any, Final
 
-from minikafka.dispatch.context import RequestContext
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.dispatch.handlers import Api
 from minikafka.extras import install_hint
-from minikafka.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
-from minikafka.network.client_connection import ClientConnection
-from minikafka.network.exchange import Exchange
-from minikafka.network.region_sender import Part, RegionLostError, read_region, release_regions
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.schema import fields_of
 from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.disk import FileRegion
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.dispatch.handlers import Api
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
+from minikafka.server.network.client_connection import ClientConnection
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.region_sender import (
+    Part,
+    RegionLostError,
+    read_region,
+    release_regions,
+)
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import CLIENT_LISTENERS
 from minikafka.testing.ipc.topic_fields import api_title

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from minikafka.dispatch.context import RequestContext
-from minikafka.metadata.topic_names import illegal_name_reason
 from minikafka.protocol.apis import ApiKey
-from minikafka.security.authorizer.rights import Right
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.metadata.topic_names import illegal_name_reason
+from minikafka.server.security.authorizer.rights import Right
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.call import Call
 from minikafka.testing.node.network import Network

@@ -7,14 +7,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 from uuid import UUID
 
-from minikafka.broker.broker import Broker
-from minikafka.controller.decision import ControllerRequestContext
-from minikafka.controller.partitions import assigned_partition, partition_records
-from minikafka.controller.state import ControllerState
-from minikafka.controller.topics import create_topics
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_topics import (
     CreatableTopic,
@@ -25,10 +17,18 @@ from minikafka.protocol.messages.create_topics import (
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.replication.loop_time import loop_time_ms
 from minikafka.runtime.tasks import yield_to_loop
-from minikafka.services.auto_creation import creatable_topic
-from minikafka.services.node_services import BrokerServices
+from minikafka.server.broker_services.auto_creation import creatable_topic
+from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.controller_core.partitions import assigned_partition, partition_records
+from minikafka.server.controller_core.state import ControllerState
+from minikafka.server.controller_core.topics import create_topics
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
+from minikafka.server.node.broker import Broker
+from minikafka.server.replication.loop_time import loop_time_ms
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import PartitionInfo
 from minikafka.testing.node.dynamic_settings import restoring_records, saved_settings

@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Any
 
-from minikafka.network.client_connection import ClientConnection
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.replication.replica_manager import ReplicaManager
+from minikafka.server.network.client_connection import ClientConnection
+from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.testing.ipc.shared_files import increment
 from minikafka.testing.ipc.specs import Rewind
 from minikafka.testing.node.call import Call, Place

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from random import Random
 
-from minikafka.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
 from minikafka.protocol.apis import valid_versions
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
-from minikafka.quorum.storage import FirstMetadata, format_directory
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.entropy import random_uuid
-from minikafka.settings.broker import BrokerSettings, unknown_keys
-from minikafka.settings.declare import SettingError
+from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
+from minikafka.server.metadata.features import BOOTSTRAP_LEVELS, SUPPORTED
+from minikafka.server.raft_runtime.storage import FirstMetadata, format_directory
+from minikafka.server.settings.broker import BrokerSettings, unknown_keys
+from minikafka.server.settings.declare import SettingError
 from minikafka.testing.ipc.specs import NodeSpec
 from minikafka.testing.ipc.topic_fields import api_title
 

@@ -12,9 +12,9 @@ from minikafka.testing.ipc.specs import QueuePartition, QueueProgress
 from minikafka.testing.node.coordinators import active_contexts
 
 if TYPE_CHECKING:
-    from minikafka.replication.share.in_flight import Delivery, RecordRange
-    from minikafka.services.node_services import BrokerServices
-    from minikafka.services.share.led_partition import LedSharePartition
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.broker_services.share.led_partition import LedSharePartition
+    from minikafka.server.replication.share.in_flight import Delivery, RecordRange
     from minikafka.testing.node.share_shard import ShareShard
 
 

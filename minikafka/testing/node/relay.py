@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Any, Final
 
-from minikafka.dispatch.request_header import FIXED_BYTES, unpack_fixed
 from minikafka.runtime.link import Link
+from minikafka.server.dispatch.request_header import FIXED_BYTES, unpack_fixed
 from minikafka.testing.ipc.specs import CLIENTS, LinkFault, Peer
 
 _WINDOW_BYTES: Final = 4 << 20

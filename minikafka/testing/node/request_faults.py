@@ -14,7 +14,7 @@ from minikafka.testing.ipc.specs import RequestFault
 from minikafka.testing.node.call import Call
 
 if TYPE_CHECKING:
-    from minikafka.services.node_services import BrokerServices
+    from minikafka.server.broker_services.node_services import BrokerServices
 
 
 class RequestFaults:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from minikafka.controller.access.scram_credentials import credential_record
-from minikafka.metadata.image import BROKER_RESOURCE
 from minikafka.protocol.acls import WILDCARD, PermissionType
 from minikafka.protocol.records.metadata.access_control_entry_record import (
     AccessControlEntryRecord,
@@ -18,7 +16,9 @@ from minikafka.protocol.records.metadata.remove_access_control_entry_record impo
 from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source
-from minikafka.services.node_services import BrokerServices
+from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.controller_core.access.scram_credentials import credential_record
+from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.testing.ipc.specs import CLIENT_LISTENERS
 from minikafka.testing.node.metadata import Metadata
 from minikafka.testing.security.options import Acl

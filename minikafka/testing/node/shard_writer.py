@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.protocol.errors import KafkaError
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 
 
 class ShardWriter:

@@ -15,8 +15,8 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import share_acknowledge, share_fetch
 
 if TYPE_CHECKING:
-    from minikafka.replication.share.sessions import ShareSession, TopicIdPartition
-    from minikafka.services.node_services import BrokerServices
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.replication.share.sessions import ShareSession, TopicIdPartition
     from minikafka.testing.node.call import Call
 
 _OF_THE_REQUEST: Final = (

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.group.modern.group import FIRST_EPOCH
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.coordinators.share import records
-from minikafka.coordinators.share.coordinator_shard import ShareCoordinatorShard
-from minikafka.coordinators.share.state import SharePartitionKey, ShareState, StateBatch
-from minikafka.coordinators.share_service import ShareCoordinators
-from minikafka.metadata.image import MetadataImage
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.group.modern.group import FIRST_EPOCH
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.share import records
+from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
+from minikafka.server.coordinators.share.state import SharePartitionKey, ShareState, StateBatch
+from minikafka.server.coordinators.share_service import ShareCoordinators
+from minikafka.server.metadata.image import MetadataImage
 from minikafka.testing.ipc.specs import QueuePartition, QueueProgress
 from minikafka.testing.node.shard_writer import ShardWriter
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.coordinators.transaction.ending import abort_and_fence
-from minikafka.coordinators.transaction.transaction import TransactionState, to_record
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.server.coordinators.transaction.ending import abort_and_fence
+from minikafka.server.coordinators.transaction.transaction import TransactionState, to_record
 from minikafka.testing.node.shard_writer import ShardWriter
 
 

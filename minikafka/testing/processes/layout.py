@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from minikafka.settings.presets import DEV, replicated, voter_count
+from minikafka.server.settings.presets import DEV, replicated, voter_count
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.processes.options import ClusterOptions
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from minikafka.settings.keys.listeners import parse_host_and_port
+from minikafka.server.settings.keys.listeners import parse_host_and_port
 from minikafka.testing.names import api_named
 from minikafka.testing.security.options import SecurityOptions
 

@@ -8,7 +8,7 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
-from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.testing.other_tools import real_time_ns
 from minikafka.testing.security.keys import Keys, jaas_entry
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from minikafka.extras import install_hint
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.settings.keys.sasl import JAVA_PACKAGE
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.sasl import JAVA_PACKAGE
 from minikafka.testing.errors import ClusterError
 from minikafka.testing.other_tools import real_import, real_os
 from minikafka.testing.security.options import ADMIN, SecurityOptions

@@ -34,7 +34,7 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 PATIENCE_S = 120
 LOGIN = "org.apache.kafka.common.security"

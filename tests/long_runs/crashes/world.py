@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from unit.log.making import NOW_MS, batch, marker, settings
 
 from long_runs.crashes.scenarios import Step
-from minikafka.log.checkpoints import MetaProperties
-from minikafka.log.directory import LogDirectory
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import BatchHeader, has_valid_crc, read_header, walk
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone
 from minikafka.sim.mount import Mount

@@ -6,8 +6,8 @@ from typing import Any
 from unit.log.making import settings
 
 from long_runs.crashes.world import NOW_MS, ROOT, World
-from minikafka.log.directory import LogDirectory
-from minikafka.log.partition_log import PartitionLog
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.partition_log import PartitionLog
 from minikafka.sim.disk import SimDisk
 
 SETTINGS = {"segment_bytes": 1500, "index_interval_bytes": 200}

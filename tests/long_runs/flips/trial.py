@@ -6,9 +6,9 @@ from random import Random
 from unit.log.making import batch
 
 from long_runs.flips.directories import Template, answers, kind, opened
-from minikafka.log.errors import CorruptLogError, LogDirectoryError
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import HEADER_BYTES, has_valid_crc, read_header
+from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
+from minikafka.server.log.partition_log import PartitionLog
 
 HARMLESS = "harmless"
 REPORTED = "reported"

@@ -1,6 +1,6 @@
 # For `promtool test rules`: each alert fires for cluster a, and stays silent for cluster b.
 rule_files:
-  - ../../../minikafka/metrics/files/alerts.yml
+  - ../../../minikafka/server/metrics/files/alerts.yml
 tests:
   - interval: 1m
     input_series:

@@ -20,7 +20,7 @@ from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
-from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 
 OF_A_LOGIN = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 SENTINEL = 0x5E971AE1

@@ -24,8 +24,8 @@ import pytest
 from harness.controller_world import HEARTBEAT_MS, ControllerWorld
 from harness.transcripts import assert_is_what_happens
 
-from minikafka.metadata.topic_image import NO_LEADER, PartitionImage
 from minikafka.protocol.errors import ErrorCode
+from minikafka.server.metadata.topic_image import NO_LEADER, PartitionImage
 
 TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 

@@ -23,10 +23,6 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from minikafka.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.metadata.image import MetadataImage
 from minikafka.protocol.codec import encode
 from minikafka.protocol.coordinator_records import GROUP, encode_key, encode_value
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -60,7 +56,11 @@ from minikafka.protocol.messages.sync_group import (
 from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
 from minikafka.protocol.records.group.offset_commit_key import OffsetCommitKey
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.settings.broker import BrokerSettings
 
 GROUP_ID = "g"
 WALL_MS = 1_700_000_000_000

@@ -18,11 +18,11 @@ from uuid import UUID
 import pytest
 from harness.transcripts import assert_is_what_happens
 
-from minikafka.raft.effects import Committed, ControlBatch, Effects, Elected
-from minikafka.raft.election_state import ElectionState
-from minikafka.raft.events import AppendRequested, Event, Flushed, Started
-from minikafka.raft.node import RaftNode
-from minikafka.raft.voters import Voter, VoterSet, VoterSetHistory
+from minikafka.server.raft_core.effects import Committed, ControlBatch, Effects, Elected
+from minikafka.server.raft_core.election_state import ElectionState
+from minikafka.server.raft_core.events import AppendRequested, Event, Flushed, Started
+from minikafka.server.raft_core.node import RaftNode
+from minikafka.server.raft_core.voters import Voter, VoterSet, VoterSetHistory
 
 CONTROL = {2: "LeaderChange", 5: "KRaftVersion", 6: "KRaftVoters"}
 TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))

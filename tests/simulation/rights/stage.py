@@ -18,7 +18,7 @@ from minikafka.protocol.messages.produce import (
     TopicProduceData,
 )
 from minikafka.records.builder import build_batch
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.sim.cluster.topologies import LOGIN_PORT, TOPOLOGIES, login_settings, make_nodes
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT, BrokerNode

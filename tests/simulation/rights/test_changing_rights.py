@@ -26,7 +26,7 @@ from minikafka.protocol.messages.offset_commit import (
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
-from minikafka.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.rights import Right
 
 
 async def fetch(client, *topics, session=0, epoch=0, **fields):

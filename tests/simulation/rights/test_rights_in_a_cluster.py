@@ -11,8 +11,8 @@ from simulation.rights.stage import acl, creating, producing, simulated
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from minikafka.replication.fetched_partitions import FetchedPartitions
-from minikafka.security.authorizer.rights import Right
+from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.security.authorizer.rights import Right
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
 from minikafka.sim.rights.checker import WITHOUT_THE_RIGHT
 from minikafka.sim.rights.scenario import BRANCHES, run_rights

@@ -14,8 +14,6 @@ import pytest
 from harness.any_message import error_codes, request_of
 from simulation.rights.stage import CONTROLLER_LOGIN_PORT, acl, creating, simulated
 
-from minikafka.api.served_apis import SERVED, SERVED_BY_CONTROLLER
-from minikafka.dispatch.handlers import Api, handles
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.add_partitions_to_txn import (
@@ -31,8 +29,10 @@ from minikafka.protocol.messages.share_fetch import ShareFetchRequest
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from minikafka.protocol.schema import fields_of
 from minikafka.records.builder import build_batch
-from minikafka.security.authorizer.rights import Right
-from minikafka.settings.presets import ALONE
+from minikafka.server.api.served_apis import SERVED, SERVED_BY_CONTROLLER
+from minikafka.server.dispatch.handlers import Api, handles
+from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.settings.presets import ALONE
 
 OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
 OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}  # they go by owner

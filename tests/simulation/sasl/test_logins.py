@@ -20,13 +20,13 @@ from harness.logins import (
 from harness.peer import framed
 
 from minikafka.channel.sasl_mechanisms import Scram
-from minikafka.network import sasl_gate
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.server.network import sasl_gate
 from minikafka.sim.node import PORT
 from minikafka_client import Admin, ClientError
 from minikafka_client.admin.types import ResourceType

@@ -14,13 +14,6 @@ from typing import Any
 import pytest
 from unit.api.serving import Broker
 
-from minikafka.api.served_apis import SERVED
-from minikafka.controller.controller import ClusterController
-from minikafka.controller.decision import ControllerRequestContext
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.log.partition_log import PartitionLog
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.apis import (
     ApiKey,
     request_header_version,
@@ -50,22 +43,29 @@ from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.protocol.types import Message
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
-from minikafka.replication.fetch_session import FetchSessionCache
-from minikafka.replication.leader.follower_fetch_waits import FollowerFetchWaits
-from minikafka.replication.leader.follower_fetches import FollowerFetches
-from minikafka.replication.leader.isr_manager import IsrManager
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
-from minikafka.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
-from minikafka.replication.storage.log_manager import LogManager
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.tasks import Scope
-from minikafka.security.node import NodeSecurity
-from minikafka.services.node_services import BrokerServices
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.leader.follower_fetch_waits import FollowerFetchWaits
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
+from minikafka.server.replication.leader.isr_manager import IsrManager
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
+from minikafka.server.replication.storage.log_manager import LogManager
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 NODE_ID = 1
 CLUSTER_ID = "G9pOVcrcTuKIrxnu_FpNhg"

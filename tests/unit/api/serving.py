@@ -5,8 +5,6 @@ from typing import Any
 
 from harness.peer import framed
 
-from minikafka.api.served_apis import SERVED
-from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.protocol.apis import (
     response_class,
     response_header_version,
@@ -15,6 +13,8 @@ from minikafka.protocol.codec import decode
 from minikafka.protocol.principal import ANONYMOUS
 from minikafka.protocol.types import Message
 from minikafka.runtime.disk import FileRegion
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.dispatch.dispatcher import Dispatcher
 
 NOW_MS = int(time.time() * 1000)
 

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.served_apis import SERVED, served_apis
 from minikafka.protocol.apis import ADVERTISED_BROKER
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.server.api.served_apis import SERVED, served_apis
 
 
 def named(name: str = "probe", version: str = "1.0") -> ApiVersionsRequest:

@@ -2,10 +2,10 @@
 
 import pytest
 
-from minikafka.network.limits import ListenerLimits
-from minikafka.network.listeners import Listeners, network_limits
-from minikafka.security.node import NodeSecurity
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.network.limits import ListenerLimits
+from minikafka.server.network.listeners import Listeners, network_limits
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
 
 LISTENERS = "ONE://:0,TWO://:0"
 PROTOCOLS = "ONE:PLAINTEXT,TWO:PLAINTEXT"

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.groups.consumer_groups import RESUBSCRIPTION_LINGER_S
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.describe_groups import DescribeGroupsRequest
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
+from minikafka.server.api.groups.consumer_groups import RESUBSCRIPTION_LINGER_S
 
 
 def heartbeat(**fields: Any) -> ConsumerGroupHeartbeatRequest:

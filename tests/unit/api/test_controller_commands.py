@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from minikafka.controller.commands import COMMANDS
 from minikafka.protocol.apis import ApiKey, response_class
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import alter_client_quotas as quotas
@@ -15,6 +14,7 @@ from minikafka.protocol.messages import create_partitions, create_topics, delete
 from minikafka.protocol.messages import elect_leaders as elections
 from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Message
+from minikafka.server.controller_core.commands import COMMANDS
 
 CODE = 41
 GENERIC = "This is not the correct controller for this cluster."

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from minikafka.metadata.delta import MetadataDelta
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
+from minikafka.server.metadata.delta import MetadataDelta
 
 
 @pytest.fixture

@@ -5,9 +5,6 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.served_apis import SERVED
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.dispatch.handlers import Api, Handler
 from minikafka.protocol.apis import (
     ADVERTISED_BROKER,
     ApiKey,
@@ -25,6 +22,9 @@ from minikafka.protocol.messages.describe_cluster import (
     DescribeClusterResponse,
 )
 from minikafka.protocol.messages.metadata import MetadataRequest
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.dispatch.handlers import Api, Handler
 
 UNKNOWN = int(ErrorCode.UNKNOWN_SERVER_ERROR)
 

@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 from harness.any_message import error_codes, request_of
 
-from minikafka.api.served_apis import SERVED
-from minikafka.dispatch.dispatcher import Dispatcher
-from minikafka.dispatch.handlers import Api
 from minikafka.protocol.apis import ADVERTISED_BROKER, ApiKey, response_class
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.principal import ANONYMOUS
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.dispatch.handlers import Api
 
 # Their answers have tests of their own.
 ELSEWHERE = {

@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.served_apis import SERVED
-from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.protocol.apis import (
     request_header_version,
     response_class,
@@ -28,6 +26,8 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.types import ZERO_UUID, Message
 from minikafka.records.builder import build_batch
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.dispatch.dispatcher import Dispatcher
 
 NOT_LEADER = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 

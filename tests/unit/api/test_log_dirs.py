@@ -7,8 +7,6 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.log.checkpoints import MetaProperties
-from minikafka.log.directory import LogDirectory
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -23,6 +21,8 @@ from minikafka.protocol.records.metadata.broker_registration_change_record impor
 )
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.directory import LogDirectory
 
 DIRECTORY_ID = UUID(int=4711)
 

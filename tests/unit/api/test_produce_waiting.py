@@ -9,8 +9,6 @@ from typing import Any
 
 import pytest
 
-from minikafka.api.served_apis import SERVED
-from minikafka.dispatch.dispatcher import Dispatcher
 from minikafka.protocol.apis import ApiKey, request_header_version, response_header_version
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.errors import ErrorCode
@@ -23,6 +21,8 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.records.builder import build_batch
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.dispatch.dispatcher import Dispatcher
 
 NOW_MS = int(time.time() * 1000)
 VERSION = 12

@@ -20,7 +20,7 @@ from minikafka.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from minikafka.records.builder import build_batch
-from minikafka.replication.transaction_verifier import (
+from minikafka.server.replication.transaction_verifier import (
     OnVerified,
     TopicPartition,
     TransactionSupportedOperation,

@@ -16,7 +16,7 @@ def test_an_interrupted_import_ends_without_a_traceback(
         def __getattr__(self, name: str) -> object:
             raise KeyboardInterrupt
 
-    for name in ("minikafka.cli.main", "minikafka.broker.main"):
+    for name in ("minikafka.cli.main", "minikafka.server.node.main"):
         monkeypatch.setitem(sys.modules, name, Interrupted(name))
     assert callable(command)
     assert command() == 130

@@ -14,7 +14,7 @@ WITHOUT_SDK = """
 import sys
 from minikafka.cli.main import main
 code = main({words!r})
-heavy = {{"minikafka_client", "minikafka.broker", "minikafka.protocol", "asyncio"}}
+heavy = {{"minikafka_client", "minikafka.server", "minikafka.protocol", "asyncio"}}
 assert not heavy & set(sys.modules), heavy & set(sys.modules)
 sys.exit(code)
 """

@@ -8,12 +8,12 @@ from uuid import UUID
 import pytest
 
 from minikafka.cli.main import main
-from minikafka.log.checkpoints import MetaProperties, parse_uuid
-from minikafka.quorum.storage import prepare_storage, read_bootstrap
-from minikafka.raft.snapshots import Snapshot
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.properties import parse_properties
+from minikafka.server.log.checkpoints import MetaProperties, parse_uuid
+from minikafka.server.raft_core.snapshots import Snapshot
+from minikafka.server.raft_runtime.storage import prepare_storage, read_bootstrap
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.properties import parse_properties
 
 CLUSTER = "4L6g3nShT-eMCtK--X86sw"
 STATIC = {"controller.quorum.voters": "1@127.0.0.1:19093"}

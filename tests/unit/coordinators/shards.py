@@ -6,13 +6,6 @@ from random import Random
 from typing import Any, cast
 from uuid import UUID
 
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
-from minikafka.log.partition_log import PartitionLog
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.offset_commit import (
@@ -21,13 +14,20 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequestGroup
-from minikafka.replication.appending import RecordAppender
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.appending import RecordAppender
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 ME, OTHER = 1, 2
 

@@ -6,17 +6,17 @@ from typing import Any, cast
 import pytest
 from unit.coordinators.shards import ME, OTHER, Asked, Room, commit, committed, fetch, join
 
-from minikafka.coordinators.group.records import offset_commit
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
-from minikafka.coordinators.runtime.partition_writer import build_batches
-from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.coordinators.transaction.initialization import init_producer_id
-from minikafka.coordinators.transaction.state import TransactionRules
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
 from minikafka.records.batch import read_header
-from minikafka.replication.partition import Partition
+from minikafka.server.coordinators.group.records import offset_commit
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
+from minikafka.server.coordinators.runtime.partition_writer import build_batches
+from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.server.coordinators.transaction.initialization import init_producer_id
+from minikafka.server.coordinators.transaction.state import TransactionRules
+from minikafka.server.replication.partition import Partition
 
 
 @pytest.fixture

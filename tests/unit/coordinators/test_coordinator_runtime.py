@@ -8,23 +8,23 @@ from uuid import UUID
 import pytest
 from unit.coordinators.shards import ME, OTHER, Asked, Room, commit, committed, fetch
 
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.runtime.coordinator_runtime import (
-    CoordinatorRuntime,
-    java_hash,
-    partition_for,
-)
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.list_groups import ListedGroup
 from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.replication.partition import Partition
 from minikafka.runtime.clock import AgeClock
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.runtime.coordinator_runtime import (
+    CoordinatorRuntime,
+    java_hash,
+    partition_for,
+)
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.partition import Partition
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,6 @@ from typing import Any
 import pytest
 from unit.coordinators.shards import Asked, Room, commit, committed, fetch, join
 
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.consumer.heartbeat import heartbeat
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
@@ -21,6 +17,10 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 
 Shard = CoordinatorContext[GroupCoordinatorShard]
 SUBSCRIPTION = b"\0\0\0\0\0\1\0\1t\xff\xff\xff\xff"

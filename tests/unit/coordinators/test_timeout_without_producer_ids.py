@@ -2,16 +2,16 @@
 
 from typing import Any
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.coordinators.transaction.state import TransactionRules
-from minikafka.coordinators.transaction.transaction import (
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.server.coordinators.transaction.state import TransactionRules
+from minikafka.server.coordinators.transaction.transaction import (
     LAST_USABLE_EPOCH,
     Transaction,
     TransactionState,
     to_record,
 )
-from minikafka.protocol.errors import ErrorCode, KafkaError
 
 
 def test_it_waits_for_the_next_check_and_holds_up_no_other_timeout() -> None:

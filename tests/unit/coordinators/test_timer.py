@@ -1,6 +1,6 @@
 """Deadlines: moved without touching the heap, and never early."""
 
-from minikafka.coordinators.timer import CoordinatorTimer
+from minikafka.server.coordinators.timer import CoordinatorTimer
 
 
 def drain(timer: CoordinatorTimer, now_ms: int) -> list[str]:

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 from harness.broker import free_port
 
-from minikafka.broker.configuration import load
 from minikafka.doctor import Finding, Report, examine_cluster
 from minikafka.doctor.judging.host import judge_closed_port, judge_host
 from minikafka.doctor.judging.quorum import judge_quorum
@@ -28,10 +27,11 @@ from minikafka.doctor.observations import (
     Voter,
     Way,
 )
-from minikafka.log.checkpoints import MetaProperties
 from minikafka.operations import Broker, ClusterOverview, Health
 from minikafka.protocol.types import ZERO_UUID
-from minikafka.settings.presets import ALONE, replicated
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.node.configuration import load
+from minikafka.server.settings.presets import ALONE, replicated
 from minikafka_client import (
     Admin,
     ErrorCode,

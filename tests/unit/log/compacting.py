@@ -4,14 +4,14 @@ from collections.abc import Iterable
 
 from unit.log.making import NOW_MS, append, marker, stored
 
-from minikafka.log.compaction.compaction_pass import compact
-from minikafka.log.compaction.dirty_range import dirty_span
-from minikafka.log.compaction.offset_map import ENTRY_BYTES, OffsetMap
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import read_header, walk
 from minikafka.records.builder import build_batch
 from minikafka.records.record import decode_records
 from minikafka.runtime.disk import Disk
+from minikafka.server.log.compaction.compaction_pass import compact
+from minikafka.server.log.compaction.dirty_range import dirty_span
+from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, OffsetMap
+from minikafka.server.log.partition_log import PartitionLog
 
 Row = tuple[int, bytes | None, bytes | None]
 """(offset, key, value)"""

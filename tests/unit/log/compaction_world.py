@@ -12,14 +12,14 @@ from typing import NamedTuple
 from unit.log.compacting import Unhurried, clean
 from unit.log.making import BROKER, EXPIRATION_MS, NOW_MS, append, marker, stored
 
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import walk
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.records.record import Record, decode_records
 from minikafka.runtime.disk import Disk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 from minikafka.sim.disk import CrashTiming, SimDisk
 from minikafka.sim.errors import ProcessGone
 

@@ -6,12 +6,12 @@ from random import Random
 from struct import pack
 from typing import Any
 
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import BatchHeader, read_header
 from minikafka.records.builder import build_batch
 from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
 
 NOW_MS = 1_760_000_000_000
 EXPIRATION_MS = 86_400_000

@@ -9,16 +9,16 @@ import pytest
 from unit.log.compacting import Unhurried, clean, end_transaction, put, records, shape, texts
 from unit.log.making import NOW_MS, append, batch, headers, open_log, stored
 
-from minikafka.log.compaction.cleaner_offsets import CleanerOffsets
-from minikafka.log.compaction.compaction_pass import compact
-from minikafka.log.compaction.dirty_range import dirty_span, is_due
-from minikafka.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
-from minikafka.log.errors import CorruptLogError, LogChangedError
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.records.compression import Codec
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.compaction.cleaner_offsets import CleanerOffsets
+from minikafka.server.log.compaction.compaction_pass import compact
+from minikafka.server.log.compaction.dirty_range import dirty_span, is_due
+from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, RECENT_KEYS_MAX, OffsetMap
+from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.partition_log import PartitionLog
 
 DAY_MS = 86_400_000
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
 
-from minikafka.log.partition_log import PartitionLog
+from minikafka.server.log.partition_log import PartitionLog
 
 
 def log_of(directory: Path, sizes: list[int]) -> tuple[PartitionLog, list[int]]:

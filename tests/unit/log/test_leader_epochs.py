@@ -2,7 +2,7 @@
 
 import pytest
 
-from minikafka.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
 
 
 def test_an_epoch_that_wrote_nothing_has_no_place() -> None:

@@ -4,7 +4,7 @@ from itertools import combinations_with_replacement, compress
 
 import pytest
 
-from minikafka.log.compaction.offset_map import LiveOffsets
+from minikafka.server.log.compaction.offset_map import LiveOffsets
 
 
 @pytest.mark.parametrize("max_bytes", [1, 7, 20, 100])

@@ -7,11 +7,11 @@ from uuid import UUID
 import pytest
 from unit.log.making import EXPIRATION_MS, NOW_MS, append, batch, settings
 
-from minikafka.log.checkpoints import MetaProperties, decode_offsets
-from minikafka.log.directory import LogDirectory
-from minikafka.log.errors import LogDirectoryError
-from minikafka.log.partition_log import PartitionLog
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.checkpoints import MetaProperties, decode_offsets
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.log.partition_log import PartitionLog
 
 CLUSTER = "Nj5GKOPgT4q9kBth5aocGg"
 TOPIC_ID = UUID(int=0x1234567890ABCDEF1234567890ABCDEF)

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from unit.log.making import NOW_MS, append, batch, open_log
 
-from minikafka.log.checkpoints import MetaProperties
-from minikafka.log.directory import LogDirectory
-from minikafka.log.partition_log import PartitionLog
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.partition_log import PartitionLog
 
 
 class FailingDisk(LocalDisk):

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
-from minikafka.log.errors import CorruptLogError
-from minikafka.log.partition_log import PartitionLog
-from minikafka.log.producers.state import DuplicateBatch
 from minikafka.protocol.errors import KafkaError
 from minikafka.records.batch import read_header
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.producers.state import DuplicateBatch
 
 SMALL = {"segment_bytes": 4000, "index_interval_bytes": 500}
 

@@ -13,9 +13,9 @@ import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
 from minikafka.cli.main import main
-from minikafka.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
-from minikafka.log.errors import CorruptLogError
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
+from minikafka.server.log.errors import CorruptLogError
 
 SIZE = len(batch(3))
 FIRST, SECOND = f"{0:020d}.log", f"{12:020d}.log"

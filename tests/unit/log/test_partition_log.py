@@ -8,14 +8,14 @@ from random import Random
 import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
-from minikafka.log.errors import BatchAroundStartError
-from minikafka.log.partition_log import PartitionLog
-from minikafka.log.reading import LogRead
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import ATTRIBUTES_AT, has_valid_crc, read_header, rewrite_crc
 from minikafka.records.compression import Codec
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.errors import BatchAroundStartError
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.log.reading import LogRead
 
 
 def fill(log: PartitionLog, sizes: list[int]) -> list[int]:

@@ -4,12 +4,12 @@ from itertools import count
 
 import pytest
 
-from minikafka.log.producers.snapshots import decode_snapshot, encode_snapshot
-from minikafka.log.producers.state import DuplicateBatch, ProducerStates
-from minikafka.log.producers.verification_state import VerificationState
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
 from minikafka.records.control import EndTransactionMarker
+from minikafka.server.log.producers.snapshots import decode_snapshot, encode_snapshot
+from minikafka.server.log.producers.state import DuplicateBatch, ProducerStates
+from minikafka.server.log.producers.verification_state import VerificationState
 
 MAX = 2**31 - 1
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from unit.log.making import NOW_MS, append, batch, open_log, stored
 
-from minikafka.log.partition_log import PartitionLog
+from minikafka.server.log.partition_log import PartitionLog
 
 HOUR_MS = 3_600_000
 

@@ -10,9 +10,9 @@ import pytest
 from unit.log.making import append, open_log, stored
 from unit.records.raw import WALL_MS, batch, gzipped, record
 
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import BatchHeader, read_header
 from minikafka.records.validation import InvalidRecordsError, ProduceRules, validate
+from minikafka.server.log.partition_log import PartitionLog
 
 HOUR_MS = 3_600_000
 THREE = [record(index, delta=5 * index) for index in range(3)]

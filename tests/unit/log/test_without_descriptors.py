@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from unit.log.making import NOW_MS, append, batch, headers, marker, open_log, stored
 
-from minikafka.log.partition_log import PartitionLog
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.partition_log import PartitionLog
 
 
 class Lack:

@@ -8,11 +8,11 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.difference import difference
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.metadata_records import module_name
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.difference import difference
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
 
 ORDERS, OTHER = UUID(int=101), UUID(int=102)
 

@@ -2,8 +2,8 @@
 
 from uuid import UUID
 
-from minikafka.metrics.partition_offsets import OffsetHistory
-from minikafka.metrics.recent import RecentGrowth
+from minikafka.server.metrics.partition_offsets import OffsetHistory
+from minikafka.server.metrics.recent import RecentGrowth
 
 
 def test_a_rate_is_of_the_last_minute_however_often_it_is_read():

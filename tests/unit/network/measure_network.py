@@ -17,10 +17,10 @@ from pathlib import Path
 
 import uvloop
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 ANSWER = b"\0" * 16
 

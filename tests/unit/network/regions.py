@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator, Callable, Sequence
 import pytest
 from unit.network.rig import LOOPS, serving
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.region_sender import Part
-from minikafka.network.server import Server
 from minikafka.runtime.local_disk import LocalFile
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.region_sender import Part
+from minikafka.server.network.server import Server
 
 MIB = 1 << 20
 SIZE = 24 * MIB

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 LOOPS = {"uvloop": uvloop.new_event_loop, "asyncio": asyncio.new_event_loop}
 

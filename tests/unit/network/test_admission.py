@@ -4,8 +4,8 @@ import asyncio
 
 from unit.network.rig import client, framed, on_both_loops, run, serving, until
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.limits import NetworkLimits
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.limits import NetworkLimits
 
 
 def echo(exchange: Exchange, frame: memoryview) -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minikafka.network.connection_quotas import ConnectionQuotas
-from minikafka.network.connection_rate import ConnectionRate
-from minikafka.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
+from minikafka.server.network.connection_quotas import ConnectionQuotas
+from minikafka.server.network.connection_rate import ConnectionRate
+from minikafka.server.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
 
 CLIENTS, BROKERS = "CLIENTS", "BROKERS"
 

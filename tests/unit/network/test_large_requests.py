@@ -6,9 +6,9 @@ import pytest
 from unit.network.rig import OTHER, PRODUCE, framed
 from unit.network.wire import Wire
 
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
 from minikafka.runtime.tasks import yield_to_loop
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 LARGE = 300_000
 

@@ -1,6 +1,6 @@
 """The budget of request buffers: who gets memory, who waits, who is next."""
 
-from minikafka.network.memory_pool import MemoryPool, RequestBuffer
+from minikafka.server.network.memory_pool import MemoryPool, RequestBuffer
 
 KIB = 1 << 10
 MIB = 1 << 20

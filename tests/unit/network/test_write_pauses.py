@@ -6,10 +6,10 @@ from pathlib import Path
 from unit.network.rig import framed, until
 from unit.network.wire import Wire
 
-from minikafka.network.exchange import Exchange
-from minikafka.network.limits import NetworkLimits
-from minikafka.network.server import Server
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.network.limits import NetworkLimits
+from minikafka.server.network.server import Server
 
 MIB = 1 << 20
 

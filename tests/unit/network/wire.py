@@ -3,8 +3,8 @@
 import asyncio
 from typing import Any
 
-from minikafka.network.connection import Connection
-from minikafka.network.server import Server
+from minikafka.server.network.connection import Connection
+from minikafka.server.network.server import Server
 
 
 class Wire(asyncio.Transport):

@@ -3,10 +3,10 @@
 import pytest
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.quotas.lookup import find_quota
-from minikafka.quotas.meters import METERS_MAX, Meters
-from minikafka.quotas.mutations import MutationQuota
-from minikafka.quotas.rates import Rate, TokenBucket, Window
+from minikafka.server.quotas.lookup import find_quota
+from minikafka.server.quotas.meters import METERS_MAX, Meters
+from minikafka.server.quotas.mutations import MutationQuota
+from minikafka.server.quotas.rates import Rate, TokenBucket, Window
 
 WINDOW = Window(11, 1000)
 APP, ANY_APP = ("client-id", "app"), ("client-id", None)

@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.regex.errors import PatternError
-from minikafka.regex.pattern import Pattern
+from minikafka.server.regex.errors import PatternError
+from minikafka.server.regex.pattern import Pattern
 
 ANSWERS = json.loads((Path(__file__).parent / "re2j.json").read_text())
 
@@ -68,6 +68,6 @@ def test_a_pattern_may_not_grow_without_bounds() -> None:
 
 
 def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minikafka.regex.pattern.REMEMBERED_MAX", 10)
+    monkeypatch.setattr("minikafka.server.regex.pattern.REMEMBERED_MAX", 10)
     pattern = Pattern("(a|b)*a(a|b){3}")
     assert [pattern.matches(text) for text in ("bbbab", "aabbb", "aaaa")] == [False, True, True]

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from unit.log.making import batch
 
-from minikafka.log.errors import LogDirectoryError
-from minikafka.metadata.directory_ids import LOST, UNASSIGNED
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.records.batch import read_header
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
+from minikafka.server.metadata.replay import replay_record
 
 
 def append(broker: Any, topic: str, count: int = 3) -> None:

@@ -10,8 +10,8 @@ from unit.log.making import batch
 from unit.replication.conftest import BrokerReplicas
 
 from minikafka.records.batch import read_header
-from minikafka.replication.replica_manager import ReplicaManager
 from minikafka.runtime.tasks import Scope
+from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import ProcessGone
 

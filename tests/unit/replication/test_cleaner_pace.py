@@ -4,14 +4,14 @@ import asyncio
 
 import pytest
 
-from minikafka.replication.storage.cleaner_pace import (
+from minikafka.runtime.clock import WALL_TIME_NS
+from minikafka.server.replication.storage.cleaner_pace import (
     IDLE_TURN_NS,
     MIN_SLICE_NS,
     QUIET_AFTER_NS,
     QUIET_SLICE_NS,
     CleanerPace,
 )
-from minikafka.runtime.clock import WALL_TIME_NS
 
 
 @pytest.mark.parametrize(

@@ -7,11 +7,11 @@ import pytest
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
-from minikafka.replication.fetch_session import (
+from minikafka.server.replication.fetch_session import (
     IDLE_EVICTION_MS,
     FetchSessionCache,
 )
-from minikafka.replication.fetched_partitions import FetchedPartitions, PartitionFetch
+from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
 
 TOPIC_ID = UUID(int=12345)
 

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from unit.log.making import NOW_MS, batch, open_log
 
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
-from minikafka.replication.follower.fetch_session_handler import FetchSessionHandler
-from minikafka.replication.follower.partition_fetch_state import PartitionFetchState
-from minikafka.replication.partition import Partition
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.follower.fetch_session_handler import FetchSessionHandler
+from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
+from minikafka.server.replication.partition import Partition
 
 TOPIC_ID = uuid.UUID(int=5 << 90)
 

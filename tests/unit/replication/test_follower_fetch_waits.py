@@ -8,12 +8,15 @@ from pathlib import Path
 import pytest
 from unit.log.making import open_log
 
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import KafkaError
-from minikafka.replication.leader import follower_fetch_waits
-from minikafka.replication.leader.follower_fetch_waits import EXPECTED_WAIT_MS, FollowerFetchWaits
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.leader import follower_fetch_waits
+from minikafka.server.replication.leader.follower_fetch_waits import (
+    EXPECTED_WAIT_MS,
+    FollowerFetchWaits,
+)
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
 
 
 class WaitingFetch:

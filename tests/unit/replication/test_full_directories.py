@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from unit.log.making import NOW_MS, batch, marker
 
-from minikafka.log.partition_log import PartitionLog
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
-from minikafka.replication.partition import Partition
-from minikafka.replication.storage import full_directories
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.storage import full_directories
 from minikafka.sim.disk import SimDisk
 
 

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from unit.log.making import NOW_MS, batch, open_log
 
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition import AlterPartitionResponsePartitionData
 from minikafka.records.batch import read_header
-from minikafka.replication.leader.follower_state import NEVER_MS, Follower
-from minikafka.replication.leader.isr import (
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.leader.follower_state import NEVER_MS, Follower
+from minikafka.server.replication.leader.isr import (
     Outcome,
     apply_answer,
     outcome_of,
@@ -22,7 +22,7 @@ from minikafka.replication.leader.isr import (
     to_request,
     update_joining,
 )
-from minikafka.replication.partition import Partition
+from minikafka.server.replication.partition import Partition
 
 LAG_MS = 1000
 

@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 from unit.log.compacting import texts
 
-from minikafka.log.checkpoints import decode_offsets
-from minikafka.log.partition_log import PartitionLog
 from minikafka.records.batch import read_header
 from minikafka.records.builder import build_batch
-from minikafka.replication.storage.log_cleaner import LogCleaner
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.log.checkpoints import decode_offsets
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.replication.storage.log_cleaner import LogCleaner
+from minikafka.server.settings.broker import BrokerSettings
 
 BACKOFF_MS = 15_000
 

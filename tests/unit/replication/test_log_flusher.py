@@ -12,22 +12,22 @@ from typing import Any
 import pytest
 from unit.log.making import BROKER, batch
 
-from minikafka.log.checkpoints import MetaProperties
-from minikafka.log.directory import LogDirectory
-from minikafka.metadata.delta import MetadataDelta
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
 from minikafka.records.batch import read_header, walk
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
-from minikafka.replication.replica_manager import ReplicaManager
-from minikafka.replication.storage.log_flusher import LogFlusher
 from minikafka.runtime.clock import AgeClock, WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.log.checkpoints import MetaProperties
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.replica_manager import ReplicaManager
+from minikafka.server.replication.storage.log_flusher import LogFlusher
+from minikafka.server.settings.broker import BrokerSettings
 from minikafka.sim.disk import SimDisk
 
 CLUSTER_ID = "Nj5GKOPgT4q9kBth5aocGg"

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from unit.log.making import batch
 
-from minikafka.log.checkpoints import decode_offsets
 from minikafka.records.batch import read_header
-from minikafka.replication.storage import maintenance
-from minikafka.replication.storage.maintenance import Maintenance
 from minikafka.runtime.clock import AgeClock
 from minikafka.runtime.tasks import Scope
+from minikafka.server.log.checkpoints import decode_offsets
+from minikafka.server.replication.storage import maintenance
+from minikafka.server.replication.storage.maintenance import Maintenance
 
 HOUR_MS = 3_600_000
 

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from unit.log.making import NOW_MS, batch, open_log
 
-from minikafka.metadata.topic_image import PartitionImage
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.records.batch import read_header
-from minikafka.replication.appended import Appended
-from minikafka.replication.partition import Partition
-from minikafka.replication.reading import diverging_epoch
+from minikafka.server.metadata.topic_image import PartitionImage
+from minikafka.server.replication.appended import Appended
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.reading import diverging_epoch
 
 TOPIC_ID = uuid.UUID(int=5 << 90)
 

@@ -12,9 +12,9 @@ from unit.log.making import open_log
 
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
-from minikafka.replication.fetched_partitions import FetchedPartitions
-from minikafka.replication.partition import Partition
-from minikafka.replication.purgatory import Purgatory
+from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
 
 
 class Parked:

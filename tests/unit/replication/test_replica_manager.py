@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 from unit.log.making import batch
 
-from minikafka.log.partition_log import PartitionLog
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.protocol.types import ZERO_UUID
 from minikafka.records.batch import read_header
-from minikafka.replication.fetched_partitions import FetchedPartitions
-from minikafka.replication.storage.creation_queue import LOGS_PER_TURN, LogCreationQueue
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.slices import slices_of
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.replication.fetched_partitions import FetchedPartitions
+from minikafka.server.replication.storage.creation_queue import LOGS_PER_TURN, LogCreationQueue
 
 IO_ERROR = OSError(5, "Input/output error")
 

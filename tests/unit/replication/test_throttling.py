@@ -2,7 +2,7 @@
 
 import pytest
 
-from minikafka.replication.throttling import UNLIMITED, ReplicationQuota, lists_replica
+from minikafka.server.replication.throttling import UNLIMITED, ReplicationQuota, lists_replica
 
 
 def quota(limit: int) -> ReplicationQuota:

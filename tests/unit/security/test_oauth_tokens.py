@@ -15,18 +15,18 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from harness.logins import OAUTHBEARER, SETTINGS
 
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed, oauth_bearer
-from minikafka.metadata.image import MetadataImage
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
-from minikafka.security.sasl import jwks
-from minikafka.security.sasl.configuration import JaasFile, MechanismConfig
-from minikafka.security.sasl.mechanism import Authenticated, LoginRefused
-from minikafka.security.sasl.token_retriever import TokenRetriever
-from minikafka.security.sasl.unsecured_tokens import UnsecuredLogin
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.keys.sasl import JWT_VALIDATOR
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.security.sasl import jwks
+from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
+from minikafka.server.security.sasl.mechanism import Authenticated, LoginRefused
+from minikafka.server.security.sasl.token_retriever import TokenRetriever
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.sasl import JWT_VALIDATOR
 
 NOW_S = 1_000_000
 OWN = "listener.name.client.oauthbearer."

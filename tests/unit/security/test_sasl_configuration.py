@@ -7,12 +7,12 @@ from harness.logins import OAUTHBEARER, PLAIN, SETTINGS
 
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
-from minikafka.security.sasl.mechanism import LoginRefused
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import SettingError
-from minikafka.settings.keys.sasl import (
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.security.sasl.mechanism import LoginRefused
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.sasl import (
     JAVA_PACKAGE,
     JWT_RETRIEVER,
     JWT_VALIDATOR,

@@ -6,20 +6,20 @@ from functools import partial
 
 import pytest
 
-from minikafka.controller.controller import ClusterController
-from minikafka.controller.decision import ControllerRequestContext
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.runtime.entropy import random_uuid
-from minikafka.security.authorizer.caller import Caller
-from minikafka.security.authorizer.rights import Right
-from minikafka.security.authorizer.standard_authorizer import StandardAuthorizer
-from minikafka.services.audit_log import MAX_LINES_PER_WINDOW, WINDOW_S, AuditLog
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.keys.authorizer import STANDARD_AUTHORIZER
+from minikafka.server.broker_services.audit_log import MAX_LINES_PER_WINDOW, WINDOW_S, AuditLog
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 
 def acl(text, **fields):

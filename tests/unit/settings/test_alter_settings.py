@@ -1,6 +1,6 @@
 import pytest
 
-from minikafka.settings.alter import (
+from minikafka.server.settings.alter import (
     Alteration,
     alter_broker,
     alter_client_metrics,
@@ -8,9 +8,9 @@ from minikafka.settings.alter import (
     alter_topic,
     apply_operations,
 )
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import SettingError
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.topic import TopicSettings
 
 BROKER = BrokerSettings.parse({})
 SET, DELETE, APPEND, SUBTRACT = range(4)

@@ -1,9 +1,9 @@
 import pytest
 
-from minikafka.settings.broker import BrokerSettings, Listener, Voter, unknown_keys
-from minikafka.settings.declare import SettingError
-from minikafka.settings.keys.accepted import accepted_settings
-from minikafka.settings.properties import parse_properties
+from minikafka.server.settings.broker import BrokerSettings, Listener, Voter, unknown_keys
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.accepted import accepted_settings
+from minikafka.server.settings.properties import parse_properties
 
 #: the keys that Kafka's own config/server.properties sets
 KAFKA_SAMPLE = """

@@ -1,6 +1,6 @@
 from pathlib import Path
 
-from minikafka.settings.document import configuration_document
+from minikafka.server.settings.document import configuration_document
 
 DOCUMENT = Path(__file__).parents[3] / "docs" / "configuration.md"
 

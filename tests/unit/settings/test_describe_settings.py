@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.describe import (
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.describe import (
     ConfigEntry,
     describe_broker,
     describe_client_metrics,
@@ -19,7 +19,7 @@ from minikafka.settings.describe import (
     describe_group,
     describe_topic,
 )
-from minikafka.settings.keys.accepted import accepted_settings
+from minikafka.server.settings.keys.accepted import accepted_settings
 
 RECORDED: dict[str, Any] = json.loads(
     (Path(__file__).parent / "recorded_configs.json").read_text(encoding="utf-8")

@@ -1,6 +1,6 @@
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.describe import describe_group
-from minikafka.settings.dynamic import settings_in_effect
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.describe import describe_group
+from minikafka.server.settings.dynamic import settings_in_effect
 
 OWN = BrokerSettings.parse({"log.dirs": "/data", "max.connections": "9"})
 

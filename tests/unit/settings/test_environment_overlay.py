@@ -1,6 +1,6 @@
 import pytest
 
-from minikafka.settings.environment import from_environment, key_of
+from minikafka.server.settings.environment import from_environment, key_of
 
 
 @pytest.mark.parametrize(

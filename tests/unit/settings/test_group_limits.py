@@ -2,8 +2,8 @@
 
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import SettingError
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 import pytest
 
-from minikafka.settings.kinds import (
+from minikafka.server.settings.kinds import (
     BOOLEAN,
     DOUBLE,
     INT,

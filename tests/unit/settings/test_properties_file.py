@@ -1,6 +1,6 @@
 import pytest
 
-from minikafka.settings.properties import PropertiesError, parse_properties
+from minikafka.server.settings.properties import PropertiesError, parse_properties
 
 
 @pytest.mark.parametrize(

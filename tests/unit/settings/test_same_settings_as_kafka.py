@@ -10,16 +10,16 @@ import pytest
 from long_runs.setting_comparison.recorded import read
 from long_runs.setting_comparison.values import OWN
 
-from minikafka.settings.alter import Operation, alter_broker
-from minikafka.settings.broker import BrokerSettings, find_setting
-from minikafka.settings.declare import Setting, SettingError
-from minikafka.settings.resources import (
+from minikafka.server.settings.alter import Operation, alter_broker
+from minikafka.server.settings.broker import BrokerSettings, find_setting
+from minikafka.server.settings.declare import Setting, SettingError
+from minikafka.server.settings.resources import (
     client_metrics_settings,
     group_settings,
     validate_client_metrics_configs,
     validate_group_configs,
 )
-from minikafka.settings.topic import TopicSettings, validate_topic_configs
+from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
 
 KEYS_BY_KIND, REASONS_BY_KIND, COMBINATIONS = read()
 KEYS, REASONS = KEYS_BY_KIND["broker"], REASONS_BY_KIND["broker"]

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import Declared
-from minikafka.settings.resources import group_settings, limits
-from minikafka.settings.topic import TopicSettings
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import Declared
+from minikafka.server.settings.resources import group_settings, limits
+from minikafka.server.settings.topic import TopicSettings
 
 PACKAGE = Path(__file__).parents[3] / "minikafka"
 
@@ -36,23 +36,26 @@ THROUGH_OTHERS = {
 
 #: modules that get the settings in effect from `DynamicBrokerConfig.follow`
 RECONFIGURED = {
-    "network/listeners.py",
-    "broker/server.py",
-    "security/node.py",
-    "security/sasl/node.py",
-    "replication/storage/alter_log_dirs.py",
-    "replication/follower/fetcher_manager.py",
-    "replication/leader/follower_fetches.py",
-    "replication/storage/log_cleaner.py",
-    "replication/storage/log_manager.py",
-    "replication/replica_manager.py",
+    "server/network/listeners.py",
+    "server/node/server.py",
+    "server/security/node.py",
+    "server/security/sasl/node.py",
+    "server/replication/storage/alter_log_dirs.py",
+    "server/replication/follower/fetcher_manager.py",
+    "server/replication/leader/follower_fetches.py",
+    "server/replication/storage/log_cleaner.py",
+    "server/replication/storage/log_manager.py",
+    "server/replication/replica_manager.py",
 }
 
 #: where a change means nothing, or is looked up
 STARTED_WITH = {
-    ("api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
-    ("metrics/endpoint.py", "listeners"),  # its port stays where it is
-    ("quorum/batches.py", "producer_id_expiration_ms"),  # the metadata log has no producers
+    ("server/api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
+    ("server/metrics/endpoint.py", "listeners"),  # its port stays where it is
+    (
+        "server/raft_runtime/batches.py",
+        "producer_id_expiration_ms",
+    ),  # the metadata log has no producers
     ("testing/node/security.py", "listeners"),  # those that the test kit has configured
 }
 

@@ -1,8 +1,8 @@
 import pytest
 
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import SettingError
-from minikafka.settings.topic import TopicSettings, validate_topic_configs
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
 
 BROKER = BrokerSettings.parse({})
 

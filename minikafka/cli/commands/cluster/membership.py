@@ -6,7 +6,6 @@ import os
 import re
 from argparse import Namespace
 
-from minikafka.broker.configuration import load_file
 from minikafka.cli.commands.partitions.moving import (
     finish,
     plan_json,
@@ -22,9 +21,10 @@ from minikafka.operations.reassignments import look_at_replicas
 from minikafka.operations.retirement import finish_retirement, plan_retirement
 from minikafka.protocol.json_form import uuid_text
 from minikafka.protocol.types import ZERO_UUID
-from minikafka.quorum.storage import own_voter
-from minikafka.settings.declare import SettingError
-from minikafka.settings.text_file import TextFileError
+from minikafka.server.node.configuration import load_file
+from minikafka.server.raft_runtime.storage import own_voter
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.text_file import TextFileError
 
 _Listeners = dict[str, tuple[str, int]]
 

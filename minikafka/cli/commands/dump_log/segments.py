@@ -16,7 +16,6 @@ from minikafka.cli.commands.dump_log.entries import (
     compact_json,
 )
 from minikafka.cli.commands.dump_log.files import LogFile
-from minikafka.log.damage.scan import Damage, WholeBatch, scan_for_damage
 from minikafka.protocol.codec import decode
 from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.json_form import to_json
@@ -26,12 +25,13 @@ from minikafka.protocol.records.raft.snapshot_footer_record import SnapshotFoote
 from minikafka.protocol.records.raft.snapshot_header_record import SnapshotHeaderRecord
 from minikafka.protocol.records.raft.voters_record import VotersRecord
 from minikafka.protocol.types import Message
-from minikafka.raft.snapshots import SUFFIX as SNAPSHOT_SUFFIX
-from minikafka.raft.snapshots import parse_snapshot_name
 from minikafka.records.batch import BatchHeader, walk
 from minikafka.records.control import ControlType, decode_control_key, decode_end_transaction
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
+from minikafka.server.log.damage.scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.raft_core.snapshots import SUFFIX as SNAPSHOT_SUFFIX
+from minikafka.server.raft_core.snapshots import parse_snapshot_name
 
 _CONTROL_MESSAGES: Final[dict[int, tuple[str, type[Message]]]] = {
     ControlType.LEADER_CHANGE: ("LeaderChange:", LeaderChangeMessage),

@@ -1,4 +1,4 @@
-"""`minikafka monitoring`: copies what `minikafka.metrics` ships, with the nodes' addresses."""
+"""`minikafka monitoring`: copies the files of `server.metrics`, with the nodes' addresses."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def run(options: Namespace) -> int:
         raise ToolError(f"{directory} has {', '.join(there)} already; nothing was written")
     directory.mkdir(parents=True, exist_ok=True)
     for name in _NAMES:
-        text = (files("minikafka.metrics") / "files" / name).read_text(encoding="utf-8")
+        text = (files("minikafka.server.metrics") / "files" / name).read_text(encoding="utf-8")
         if options.targets:
             text = text.replace(_SHIPPED_TARGETS, json.dumps(options.targets))
         (directory / name).write_text(text, encoding="utf-8")

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from uuid import UUID
 
-from minikafka.broker.configuration import load_file
 from minikafka.cli.commands.storage.feature_lookup import feature_dependencies, version_mapping
 from minikafka.cli.commands.storage.first_credentials import first_credentials
 from minikafka.cli.commands.storage.first_features import check_kraft_version, first_levels
@@ -22,31 +21,32 @@ from minikafka.cli.commands.storage.releases import release_name
 from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
 from minikafka.cli.terminal.output import print_json
-from minikafka.log.checkpoints import MetaProperties, parse_uuid, uuid_text
-from minikafka.log.directory import LogDirectory
-from minikafka.log.errors import LogDirectoryError
-from minikafka.metadata.features import METADATA_VERSION
-from minikafka.metadata.record_types import MetadataRecord
 from minikafka.protocol.records.metadata.feature_level_record import FeatureLevelRecord
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
 from minikafka.protocol.scram import SCRAM_BY_NUMBER
-from minikafka.quorum.storage import (
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.entropy import random_source, random_uuid
+from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.checkpoints import MetaProperties, parse_uuid, uuid_text
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.metadata.features import METADATA_VERSION
+from minikafka.server.metadata.record_types import MetadataRecord
+from minikafka.server.node.configuration import load_file
+from minikafka.server.raft_core.voters import Voter, VoterSet
+from minikafka.server.raft_runtime.storage import (
     DYNAMIC_KRAFT_VERSION,
     FirstMetadata,
     StorageError,
     format_directory,
     own_voter,
 )
-from minikafka.raft.voters import Voter, VoterSet
-from minikafka.runtime.clock import WallClock
-from minikafka.runtime.entropy import random_source, random_uuid
-from minikafka.runtime.local_disk import LocalDisk
-from minikafka.settings.broker import BrokerSettings
-from minikafka.settings.declare import SettingError
-from minikafka.settings.keys.listeners import parse_host_and_port
-from minikafka.settings.text_file import TextFileError
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.listeners import parse_host_and_port
+from minikafka.server.settings.text_file import TextFileError
 
 _VOTERS_KNOWN: Final = (
     "You cannot specify controller.quorum.voters and format the node with --initial-controllers or "

@@ -8,12 +8,12 @@ from typing import Final
 
 from minikafka.cli.commands.storage.releases import features_begun_with, release_level, release_name
 from minikafka.cli.exits import ToolError
-from minikafka.metadata.features import (
+from minikafka.server.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     METADATA_VERSION,
     SUPPORTED,
 )
-from minikafka.metadata.record_versions import FEATURE_4_0_IV1
+from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 _NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_IV1}}
 """What a level of a feature needs of others."""

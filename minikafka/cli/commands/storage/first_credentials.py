@@ -14,11 +14,14 @@ from random import Random
 from typing import Final
 
 from minikafka.cli.exits import ToolError
-from minikafka.controller.access.scram_credentials import FEATURE_3_5_IV2, credential_record
 from minikafka.protocol.records.metadata.user_scram_credential_record import (
     UserScramCredentialRecord,
 )
 from minikafka.protocol.scram import MAX_ITERATIONS, MIN_ITERATIONS, SCRAM_BY_NAME, ScramMechanism
+from minikafka.server.controller_core.access.scram_credentials import (
+    FEATURE_3_5_IV2,
+    credential_record,
+)
 
 _SALT_BITS: Final = 130
 

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Mapping
 
 from minikafka.cli.commands.storage.releases import features_begun_with, release_level
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.metadata.features import (
+from minikafka.server.metadata.features import (
     BOOTSTRAP_LEVELS,
     ELIGIBLE_LEADER_REPLICAS,
     KRAFT_VERSION,
     METADATA_VERSION,
     SUPPORTED,
 )
-from minikafka.metadata.record_versions import FEATURE_4_0_IV1
+from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 
 def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from minikafka.cli.exits import ToolError
-from minikafka.metadata.features import (
+from minikafka.server.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
     GROUP_VERSION,
     KRAFT_VERSION,

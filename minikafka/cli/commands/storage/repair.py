@@ -13,15 +13,19 @@ from typing import Any
 from minikafka.cli.exits import FAILED, OK, ToolError
 from minikafka.cli.terminal.output import print_json
 from minikafka.cli.terminal.question import is_agreed, is_somebody_there
-from minikafka.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
-from minikafka.log.damage.repair import LogRepair, Loss
-from minikafka.log.directory import LOCK_FILE
-from minikafka.log.offset_checkpoint import OffsetCheckpoint
-from minikafka.log.partition_directories import METADATA_TOPIC, FoundPartition, scan_partitions
-from minikafka.log.segment_files import LOG_SUFFIX
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.log.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES, RECOVERY_POINTS
+from minikafka.server.log.damage.repair import LogRepair, Loss
+from minikafka.server.log.directory import LOCK_FILE
+from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
+from minikafka.server.log.partition_directories import (
+    METADATA_TOPIC,
+    FoundPartition,
+    scan_partitions,
+)
+from minikafka.server.log.segment_files import LOG_SUFFIX
 
 _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 

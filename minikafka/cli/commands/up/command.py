@@ -19,16 +19,16 @@ from minikafka.cli.commands.console.starting import running_console
 from minikafka.cli.commands.up.supervisor import Supervised, Supervisor
 from minikafka.cli.commands.up.with_faults import run_with_faults, security_of
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.controller.activation import bootstrap_feature_records
-from minikafka.log.checkpoints import MetaProperties, uuid_text
-from minikafka.log.directory import LogDirectory
-from minikafka.log.errors import LogDirectoryError
-from minikafka.quorum.storage import FirstMetadata, StorageError, format_directory
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.entropy import random_source, random_uuid
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import parent_to_follow
-from minikafka.settings.presets import DEV, replicated, voter_count
+from minikafka.server.controller_core.activation import bootstrap_feature_records
+from minikafka.server.log.checkpoints import MetaProperties, uuid_text
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.raft_runtime.storage import FirstMetadata, StorageError, format_directory
+from minikafka.server.settings.presets import DEV, replicated, voter_count
 
 HOST: Final = "127.0.0.1"
 DATA_DIRECTORY: Final = "cluster"
@@ -266,6 +266,6 @@ def _own_settings(broker: Planned, data: Path, *, is_voter: bool) -> dict[str, s
 
 def _command(directory: Path, broker: Planned) -> Supervised:
     properties = _properties_of(directory, broker.node_id)
-    words = [sys.executable, "-m", "minikafka.broker.main", str(properties), "--banner"]
+    words = [sys.executable, "-m", "minikafka.broker", str(properties), "--banner"]
     output = directory / f"broker-{broker.node_id}.log"
     return Supervised(broker.node_id, f"{HOST}:{broker.port}", words, str(output))

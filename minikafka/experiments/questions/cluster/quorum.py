@@ -11,9 +11,9 @@ from minikafka.experiments.table import Figure, Row, Table
 from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from minikafka.protocol.messages.fetch import FetchRequest
 from minikafka.protocol.messages.vote import VoteRequest, VoteResponse
-from minikafka.raft.effects import Committed, Effects, Elected
-from minikafka.raft.events import Event, Flushed, RequestReceived, ResponseReceived
-from minikafka.raft.node import RaftNode
+from minikafka.server.raft_core.effects import Committed, Effects, Elected
+from minikafka.server.raft_core.events import Event, Flushed, RequestReceived, ResponseReceived
+from minikafka.server.raft_core.node import RaftNode
 
 _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 

@@ -7,9 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.coordinators.group.assignors import range as by_range
-from minikafka.coordinators.group.assignors import uniform
-from minikafka.coordinators.group.assignors.model import Assignment, SubscribedTopic, Subscriber
+from minikafka.server.coordinators.group.assignors import range as by_range
+from minikafka.server.coordinators.group.assignors import uniform
+from minikafka.server.coordinators.group.assignors.model import (
+    Assignment,
+    SubscribedTopic,
+    Subscriber,
+)
 
 T, U = UUID(int=1), UUID(int=2)
 

@@ -8,9 +8,9 @@ from uuid import UUID
 
 import pytest
 
-from minikafka.coordinators.group.assignors import simple, sticky
-from minikafka.coordinators.group.assignors.model import Assignment, Subscriber
-from minikafka.coordinators.group.assignors.sticky import StreamThread, Threads
+from minikafka.server.coordinators.group.assignors import simple, sticky
+from minikafka.server.coordinators.group.assignors.model import Assignment, Subscriber
+from minikafka.server.coordinators.group.assignors.sticky import StreamThread, Threads
 
 T, U = UUID(int=1), UUID(int=2)
 

@@ -6,13 +6,6 @@ from random import Random
 from typing import Any
 from uuid import UUID, uuid5
 
-from minikafka.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.consumer.descriptions import describe as describe_consumer_group
-from minikafka.coordinators.group.consumer.heartbeat import heartbeat as consumer_heartbeat
-from minikafka.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.metadata.image import MetadataImage
-from minikafka.metadata.replay import replay_record
 from minikafka.protocol.coordinator_records import GROUP, encode_key, encode_value
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_group_heartbeat import (
@@ -24,7 +17,16 @@ from minikafka.protocol.records.metadata.partition_record import PartitionRecord
 from minikafka.protocol.records.metadata.register_broker_record import RegisterBrokerRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTime, Decision
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.consumer.descriptions import (
+    describe as describe_consumer_group,
+)
+from minikafka.server.coordinators.group.consumer.heartbeat import heartbeat as consumer_heartbeat
+from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.replay import replay_record
+from minikafka.server.settings.broker import BrokerSettings
 
 GROUP_RESOURCE = 32
 

@@ -4,8 +4,6 @@ from typing import Any
 
 from unit.coordinators.group.bench import Bench
 
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.classic.subscriptions import read_assignment, write_assignment
 from minikafka.protocol.codec import encode
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.consumer_protocol_subscription import (
@@ -16,6 +14,11 @@ from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from minikafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.classic.subscriptions import (
+    read_assignment,
+    write_assignment,
+)
 
 CLIENT = Client("c", "/192.0.2.1", 9)
 

@@ -6,9 +6,6 @@ from typing import Any
 
 from unit.coordinators.group.bench import Bench
 
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.streams.descriptions import describe
-from minikafka.coordinators.group.streams.heartbeat import heartbeat
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.streams_group_heartbeat import (
     CopartitionGroup,
@@ -18,6 +15,9 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.streams.descriptions import describe
+from minikafka.server.coordinators.group.streams.heartbeat import heartbeat
 
 AT_ONCE = {
     "group_streams_initial_rebalance_delay_ms": "0",

@@ -9,16 +9,16 @@ from unit.coordinators.group.bench import Bench, ConsumerMember
 from unit.coordinators.group.classic_member import ClassicMember
 from unit.coordinators.group.stream_thread import Thread
 
-from minikafka.coordinators.group.classic.member import Client
-from minikafka.coordinators.group.share import partition_states
-from minikafka.coordinators.group.share.descriptions import describe
-from minikafka.coordinators.group.share.group import ShareGroup
-from minikafka.coordinators.group.share.heartbeat import heartbeat
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import OffsetCommitRequest
 from minikafka.protocol.messages.offset_delete import OffsetDeleteRequest
 from minikafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.coordinators.group.share import partition_states
+from minikafka.server.coordinators.group.share.descriptions import describe
+from minikafka.server.coordinators.group.share.group import ShareGroup
+from minikafka.server.coordinators.group.share.heartbeat import heartbeat
 
 
 @pytest.fixture

@@ -9,7 +9,6 @@ from unit.coordinators.group.bench import Bench, ConsumerMember
 from unit.coordinators.group.classic_member import ClassicMember
 from unit.coordinators.group.stream_thread import AT_ONCE, Thread, described, settle, subtopology
 
-from minikafka.coordinators.group.streams.configured_topology import StatusCode
 from minikafka.protocol.coordinator_records import GROUP
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import offset_commit, txn_offset_commit
@@ -20,6 +19,7 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
     TaskIds,
     Topology,
 )
+from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
 
 
 @pytest.fixture

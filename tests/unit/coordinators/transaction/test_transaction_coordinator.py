@@ -4,18 +4,21 @@ from itertools import count
 
 import pytest
 
-from minikafka.coordinators.decision import CurrentTime, Decision
-from minikafka.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
-from minikafka.coordinators.transaction.descriptions import describe, list_matching
-from minikafka.coordinators.transaction.ending import end_transaction, markers_written
-from minikafka.coordinators.transaction.initialization import init_producer_id
-from minikafka.coordinators.transaction.participation import add_partitions, verify_partitions
-from minikafka.coordinators.transaction.state import MarkersToWrite, TransactionRules
-from minikafka.coordinators.transaction.transaction import TransactionState
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.end_txn import EndTxnRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from minikafka.protocol.messages.list_transactions import ListTransactionsRequest
+from minikafka.server.coordinators.decision import CurrentTime, Decision
+from minikafka.server.coordinators.transaction.coordinator_shard import TransactionCoordinatorShard
+from minikafka.server.coordinators.transaction.descriptions import describe, list_matching
+from minikafka.server.coordinators.transaction.ending import end_transaction, markers_written
+from minikafka.server.coordinators.transaction.initialization import init_producer_id
+from minikafka.server.coordinators.transaction.participation import (
+    add_partitions,
+    verify_partitions,
+)
+from minikafka.server.coordinators.transaction.state import MarkersToWrite, TransactionRules
+from minikafka.server.coordinators.transaction.transaction import TransactionState
 
 P, Q = ("orders", 0), ("orders", 1)
 

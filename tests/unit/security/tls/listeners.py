@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator, Mapping
 from harness.certificates import Identity, client_context
 from unit.network import rig
 
-from minikafka.network.exchange import Exchange, Serve
-from minikafka.network.listeners import network_limits
-from minikafka.network.server import Server
-from minikafka.security.node import NodeSecurity
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.network.exchange import Exchange, Serve
+from minikafka.server.network.listeners import network_limits
+from minikafka.server.network.server import Server
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
 
 ROOT = Identity("CN=root")
 BROKER = Identity("CN=broker", ROOT)

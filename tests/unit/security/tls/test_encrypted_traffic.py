@@ -12,8 +12,8 @@ from unit.network.regions import DATA, MIB, every_way
 from unit.network.rig import OTHER, framed, on_both_loops, run, turns, until
 from unit.security.tls.listeners import BROKER, listening
 
-from minikafka.network.exchange import Exchange
 from minikafka.runtime.local_disk import LocalDisk
+from minikafka.server.network.exchange import Exchange
 
 
 def echo_later(exchange: Exchange, frame: memoryview) -> None:

@@ -23,13 +23,13 @@ from unit.security.tls.listeners import (
 )
 
 from minikafka.channel.errors import ConnectFailed
-from minikafka.network import handshakes, tls_transport
-from minikafka.network.listeners import Listeners
-from minikafka.security.channel_builder import ChannelBuilder
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
-from minikafka.security.tls.config import ssl_config
-from minikafka.security.tls.factory import SslFactory
+from minikafka.server.network import handshakes, tls_transport
+from minikafka.server.network.listeners import Listeners
+from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.security.tls.config import ssl_config
+from minikafka.server.security.tls.factory import SslFactory
 
 TLS_12, TLS_13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 ALICE = Identity("CN=alice,OU=Sales", ROOT)

@@ -3,10 +3,10 @@
 import pytest
 from harness.certificates import Identity, der
 
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.tls.certificate import distinguished_name, read_certificate
-from minikafka.security.tls.der import read_element
-from minikafka.security.tls.principal_mapper import SslPrincipalMapper
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls.certificate import distinguished_name, read_certificate
+from minikafka.server.security.tls.der import read_element
+from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from harness.certificates import Identity, client_context
 from unit.network.rig import OTHER
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, TRUSTING, listening, settings_of
 
-from minikafka.metadata.image import BROKER_RESOURCE, MetadataImage
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
+from minikafka.server.metadata.image import BROKER_RESOURCE, MetadataImage
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
 
 RENEWED = Identity("CN=Broker", ROOT, hosts=["localhost", "127.0.0.1", "more"])
 OTHER_ROOT = Identity("CN=other root")

@@ -10,14 +10,14 @@ from cryptography.hazmat.primitives.serialization import PrivateFormat
 from harness.certificates import Identity, client_context, jks, pkcs12_trust_store
 from unit.security.tls.listeners import BROKER, MUTUAL, OWN, ROOT, listening, settings_of
 
-from minikafka.broker.configuration import load
-from minikafka.broker.image_secrets import image_secrets
-from minikafka.security.errors import SecurityConfigError
-from minikafka.security.node import NodeSecurity
-from minikafka.security.tls.config import ssl_config
-from minikafka.security.tls.stores import read_stores
-from minikafka.settings.declare import SettingError
-from minikafka.settings.properties import parse_properties
+from minikafka.server.node.configuration import load
+from minikafka.server.node.image_secrets import image_secrets
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.security.tls.config import ssl_config
+from minikafka.server.security.tls.stores import read_stores
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.properties import parse_properties
 
 MIDDLE = Identity("CN=middle", ROOT, is_authority=True)
 LEAF = Identity("CN=broker", MIDDLE)
@@ -167,8 +167,8 @@ def test_only_pkcs12_needs_the_extra_and_no_key_is_written(tmp_path: Path) -> No
     (tmp_path / "b.jks").write_bytes(LEAF.pkcs12("secret"))
     program = """
 import os, sys
-from minikafka.security.tls.factory import SslFactory
-from minikafka.settings.broker import BrokerSettings
+from minikafka.server.security.tls.factory import SslFactory
+from minikafka.server.settings.broker import BrokerSettings
 def watch(event, said):
     if event == "open" and not isinstance(said[0], int) and said[2] & (os.O_WRONLY | os.O_RDWR):
         print("writes", said[0])

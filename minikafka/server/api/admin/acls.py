@@ -1,0 +1,103 @@
+"""DescribeAcls (key 29), CreateAcls (30), DeleteAcls (31), each v1-3: KIP-140, KIP-290.
+
+Any node describes what its image has; changes are the controller's (`controller/access/acls.py`).
+Without an authorizer the answer is SECURITY_DISABLED. A filter or binding with a value that stands
+for "unknown" closes the connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import Final
+
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
+from minikafka.protocol.messages.create_acls import CreateAclsRequest
+from minikafka.protocol.messages.delete_acls import DeleteAclsRequest
+from minikafka.protocol.messages.describe_acls import (
+    AclDescription,
+    DescribeAclsRequest,
+    DescribeAclsResource,
+    DescribeAclsResponse,
+)
+from minikafka.protocol.types import Message
+from minikafka.server.api.controller.commands import refuse_command
+from minikafka.server.dispatch.context import NodeContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.security.authorizer.acl_filter import AclFilter, matching_acls
+from minikafka.server.security.authorizer.rights import Right
+
+_RESOURCE_TYPES: Final = frozenset(ResourceType)
+_PATTERN_TYPES: Final = frozenset(PatternType)
+_OPERATIONS: Final = frozenset(AclOperation)
+_PERMISSIONS: Final = frozenset(PermissionType)
+
+
+@handles(ApiKey.DESCRIBE_ACLS, needs=[Right.DESCRIBE_CLUSTER])
+def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> DescribeAclsResponse:
+    """The ACLs that match, by resource pattern. Raises `KafkaError` 54."""
+    _check_filter(request)
+    if context.services.authorizer is None:
+        raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
+    by_pattern: dict[tuple[int, str, int], list[AclDescription]] = {}
+    for acl in matching_acls(context.services.image.acls, request):
+        by_pattern.setdefault((acl.resource_type, acl.resource_name, acl.pattern_type), []).append(
+            AclDescription(
+                principal=acl.principal,
+                host=acl.host,
+                operation=acl.operation,
+                permission_type=acl.permission_type,
+            )
+        )
+    return DescribeAclsResponse(
+        resources=[
+            DescribeAclsResource(
+                resource_type=kind, resource_name=name, pattern_type=pattern, acls=acls
+            )
+            for (kind, name, pattern), acls in by_pattern.items()
+        ]
+    )
+
+
+@handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[Message]:
+    """Have the active controller decide."""
+    for creation in request.creations:
+        _check_known(
+            creation.resource_type,
+            creation.resource_pattern_type,
+            creation.operation,
+            creation.permission_type,
+        )
+    return context.ask_controller(request)
+
+
+@handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> Awaitable[Message]:
+    """Have the active controller decide."""
+    for wanted in request.filters:
+        _check_filter(wanted)
+    return context.ask_controller(request)
+
+
+def _check_filter(wanted: AclFilter) -> None:
+    _check_known(
+        wanted.resource_type_filter,
+        wanted.pattern_type_filter,
+        wanted.operation,
+        wanted.permission_type,
+    )
+
+
+def _check_known(resource_type: int, pattern_type: int, operation: int, permission: int) -> None:
+    """Raises `ProtocolError` for a value that this version of the protocol does not know."""
+    if not (
+        resource_type in _RESOURCE_TYPES
+        and pattern_type in _PATTERN_TYPES
+        and operation in _OPERATIONS
+        and permission in _PERMISSIONS
+    ):
+        raise ProtocolError(
+            "an ACL with an unknown resource type, pattern, operation or permission"
+        )

@@ -1,0 +1,49 @@
+"""DescribeCluster (key 60, v0-2; KIP-700): the cluster id and the brokers on this listener.
+
+v1 endpoint type (KIP-919) · v2 fenced brokers on request (KIP-1073).
+"""
+
+from __future__ import annotations
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.messages.describe_cluster import (
+    DescribeClusterBroker,
+    DescribeClusterRequest,
+    DescribeClusterResponse,
+)
+from minikafka.server.api.admin.endpoint_type import EndpointType, require_endpoint_type
+from minikafka.server.api.authorized_operations import cluster_operations
+from minikafka.server.api.discovery.listener_view import ListenerView, alive_controller_id
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.security.authorizer.rights import Right
+
+
+@handles(ApiKey.DESCRIBE_CLUSTER, checks=[Right.DESCRIBE_CLUSTER])
+def describe_cluster(
+    context: RequestContext, request: DescribeClusterRequest
+) -> DescribeClusterResponse:
+    """List the brokers, to anybody: only the authorized operations take a right.
+
+    Raises `KafkaError` 114 when controllers are asked for on a broker's listener, 115 for an
+    endpoint type that does not exist.
+    """
+    require_endpoint_type(request.endpoint_type, EndpointType.BROKER, context.version)
+    listed = ListenerView(context).listed(include_fenced=request.include_fenced_brokers)
+    return DescribeClusterResponse(
+        cluster_id=context.services.cluster_id,
+        controller_id=alive_controller_id(context),
+        brokers=[
+            DescribeClusterBroker(
+                broker_id=broker.broker_id,
+                host=host,
+                port=port,
+                rack=broker.rack,
+                is_fenced=broker.fenced,
+            )
+            for broker, (host, port) in listed
+        ],
+        cluster_authorized_operations=cluster_operations(
+            context.caller, asked=request.include_cluster_authorized_operations
+        ),
+    )

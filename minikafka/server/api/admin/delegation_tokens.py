@@ -1,0 +1,111 @@
+"""The four APIs of delegation tokens (38 to 41; KIP-48, KIP-373).
+
+The controller decides all changes (`controller/access/delegation_tokens.py`).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.describe_delegation_token import (
+    DescribedDelegationToken,
+    DescribedDelegationTokenRenewer,
+    DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse,
+)
+from minikafka.server.controller_core.access.delegation_tokens import (
+    creation_response,
+    owner_of,
+    require_own_login,
+)
+from minikafka.server.dispatch.context import NodeContext, RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.delegation_tokens import token_hmac
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
+    from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
+    from minikafka.protocol.types import Message
+
+
+def refuse_creation(
+    context: NodeContext, request: CreateDelegationTokenRequest, error: KafkaError
+) -> Message:
+    """With owner and requester, as Kafka's clients expect."""
+    requester = context.principal
+    response = creation_response(owner_of(request, requester), requester, context.version)
+    response.error_code = int(error.code)
+    return response
+
+
+@handles(
+    ApiKey.CREATE_DELEGATION_TOKEN,
+    refusal=refuse_creation,
+    needs=[],
+    checks=[Right.CREATE_TOKENS_OF_USER],
+)
+@handles(ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, needs=[])
+async def change_token(context: NodeContext, request: Message) -> Message:
+    """The active controller's answer. KafkaError 64, or as it refuses."""
+    if isinstance(context, RequestContext):
+        # Kafka's controllers take it for granted that a broker has seen to this.
+        require_own_login(context.principal)
+    return await context.ask_controller(request)
+
+
+@handles(
+    ApiKey.DESCRIBE_DELEGATION_TOKEN,
+    needs=[],
+    checks=[Right.DESCRIBE_DELEGATION_TOKEN, Right.DESCRIBE_TOKENS_OF_USER],
+)
+def describe_delegation_token(
+    context: NodeContext, request: DescribeDelegationTokenRequest
+) -> DescribeDelegationTokenResponse:
+    """The tokens that concern the `owners` (null: anybody), secrets and all, as far as they concern
+    the caller or it has a right on them or on their owner. KafkaError 64, 61.
+    """
+    require_own_login(context.principal)
+    secret_key, caller = context.services.settings.delegation_token_secret_key, context.caller
+    if not secret_key:
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
+    asked = {f"{each.principal_type}:{each.principal_name}" for each in request.owners or ()}
+
+    def is_listed(token: DelegationTokenRecord) -> bool:
+        concerned = {token.owner, token.requester, *token.renewers}
+        if request.owners is not None and concerned.isdisjoint(asked):
+            return False
+        return (
+            str(caller.principal) in concerned
+            or caller.may(Right.DESCRIBE_DELEGATION_TOKEN, token.token_id)
+            or caller.may(Right.DESCRIBE_TOKENS_OF_USER, token.owner)
+        )
+
+    tokens = filter(is_listed, context.services.image.delegation_tokens.values())
+    described = [_described(token, secret_key, context.version) for token in tokens]
+    return DescribeDelegationTokenResponse(tokens=described)
+
+
+def _described(
+    token: DelegationTokenRecord, secret_key: str, version: int
+) -> DescribedDelegationToken:
+    owner_type, _, owner = token.owner.partition(":")
+    requester_type, _, requester = token.requester.partition(":") if version >= 3 else ("", "", "")
+    renewers = (renewer.partition(":") for renewer in token.renewers)
+    return DescribedDelegationToken(
+        principal_type=owner_type,
+        principal_name=owner,
+        token_requester_principal_type=requester_type,
+        token_requester_principal_name=requester,
+        issue_timestamp=token.issue_timestamp,
+        expiry_timestamp=token.expiration_timestamp,
+        max_timestamp=token.max_timestamp,
+        token_id=token.token_id,
+        hmac=token_hmac(secret_key, token.token_id),
+        renewers=[
+            DescribedDelegationTokenRenewer(principal_type=kind, principal_name=name)
+            for kind, _, name in renewers
+        ],
+    )

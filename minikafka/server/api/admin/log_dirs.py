@@ -1,0 +1,196 @@
+"""DescribeLogDirs (key 35, v1-5; KIP-113) and AlterReplicaLogDirs (key 34, v1-2).
+
+DescribeLogDirs v3 error of the whole request · v4 space of the volume (KIP-827) · v5 cordoned
+directories (KIP-1066). A replica that is being moved is described twice: as it is, and as what it
+will be in the other directory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDirPartitionResult,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+    AlterReplicaLogDirTopicResult,
+)
+from minikafka.protocol.messages.describe_log_dirs import (
+    DescribeLogDirsPartition,
+    DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+    DescribeLogDirsResult,
+    DescribeLogDirsTopic,
+)
+from minikafka.runtime.slices import Steps
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.security.authorizer.rights import Right
+
+_WITH_TOP_LEVEL_ERROR = 3
+_MOVABLE_NAME_LENGTH_MAX = 255 - len("-2147483647..-future") - 32
+"""The folder of a replica on its way has a longer name than any other."""
+
+
+def refuse_description(
+    context: RequestContext, request: DescribeLogDirsRequest, error: KafkaError
+) -> DescribeLogDirsResponse:
+    """The error of the whole; before v3 at every directory, for who may know of them."""
+    if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Right.DESCRIBE_CLUSTER.denial:
+        return DescribeLogDirsResponse(error_code=int(error.code))
+    paths = context.services.settings.log_dirs
+    return DescribeLogDirsResponse(results=[_failed(path, error) for path in paths])
+
+
+@handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
+def describe_log_dirs(
+    context: RequestContext, request: DescribeLogDirsRequest
+) -> Steps[DescribeLogDirsResponse]:
+    """Every log directory with the partitions asked for (null: all) that lie in it."""
+    wanted = (
+        None
+        if request.topics is None
+        else {(topic.topic, index) for topic in request.topics for index in topic.partitions}
+    )
+    online = {
+        directory.path: directory
+        for directory in context.services.replicas.log_manager.online_directories
+    }
+
+    response = DescribeLogDirsResponse()
+    # A directory that has failed is still one of the broker's.
+    for path in dict.fromkeys([*online, *context.services.settings.log_dirs]):
+        result = (yield from _describe(context, online[path], wanted)) if path in online else None
+        response.results.append(result or _failed(path, KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)))
+    return response
+
+
+def _describe(
+    context: RequestContext, directory: LogDirectory, wanted: set[tuple[str, int]] | None
+) -> Steps[DescribeLogDirsResult | None]:
+    """None if the directory does not answer."""
+    topics: dict[str, DescribeLogDirsTopic] = {}
+    for (topic, index), log in directory.logs.copy().items():
+        if wanted is not None and (topic, index) not in wanted:
+            continue
+        described = topics.setdefault(topic, DescribeLogDirsTopic(name=topic))
+        described.partitions.append(
+            DescribeLogDirsPartition(
+                partition_index=index,
+                partition_size=log.segments.size_bytes,
+                offset_lag=_offset_lag(context, topic, index),
+            )
+        )
+        yield
+    for future in context.services.replicas.alter_log_dirs:
+        partition, copied = future.partition, future.log
+        key = partition.topic, partition.index
+        if future.directory is directory and (wanted is None or key in wanted):
+            described = topics.setdefault(partition.topic, DescribeLogDirsTopic(name=key[0]))
+            described.partitions.append(
+                DescribeLogDirsPartition(
+                    partition_index=partition.index,
+                    partition_size=copied.segments.size_bytes,
+                    offset_lag=max(partition.log.log_end_offset - copied.log_end_offset, 0),
+                    is_future_key=True,
+                )
+            )
+    try:
+        total_bytes, usable_bytes = directory.space()
+    except OSError:
+        return None
+    broker = context.services.image.brokers.get(context.services.node_id)
+    cordoned = (broker.cordoned_log_dirs or []) if broker is not None else []
+    return DescribeLogDirsResult(
+        log_dir=directory.path,
+        topics=list(topics.values()),
+        total_bytes=total_bytes,
+        usable_bytes=usable_bytes,
+        is_cordoned=directory.meta.directory_id in cordoned,
+    )
+
+
+def _offset_lag(context: RequestContext, topic: str, index: int) -> int:
+    """How far the log is behind what is known to be committed; 0 on a leader."""
+    try:
+        partition = context.services.replicas.partition(topic, index)
+    except KafkaError:
+        # Its directory is still on the disk, but the partition has just gone from here.
+        return 0
+    return max(partition.high_watermark - partition.log.log_end_offset, 0)
+
+
+def _failed(path: str, error: KafkaError) -> DescribeLogDirsResult:
+    return DescribeLogDirsResult(error_code=int(error.code), log_dir=path)
+
+
+def refuse_moves(
+    context: RequestContext, request: AlterReplicaLogDirsRequest, error: KafkaError
+) -> AlterReplicaLogDirsResponse:
+    """The error at every replica."""
+    return _moved(request, lambda path, topic, index: int(error.code))
+
+
+@handles(ApiKey.ALTER_REPLICA_LOG_DIRS, refusal=refuse_moves, needs=[Right.ALTER_CLUSTER])
+def alter_replica_log_dirs(
+    context: RequestContext, request: AlterReplicaLogDirsRequest
+) -> AlterReplicaLogDirsResponse:
+    """Begin to move replicas to the directories that are named for them.
+
+    One that is not on this broker is refused, and goes there if it comes, as in Kafka: so tools
+    name the directory before they reassign the partition.
+    """
+    replicas = context.services.replicas
+    logs = replicas.log_manager
+    online = {directory.path: directory for directory in logs.online_directories}
+
+    def move(path: str, topic: str, index: int) -> int:
+        if path not in context.services.settings.log_dirs:
+            return ErrorCode.LOG_DIR_NOT_FOUND
+        if path not in online:
+            return ErrorCode.KAFKA_STORAGE_ERROR
+        directory = online[path]
+        if logs.is_cordoned(directory):
+            return ErrorCode.INVALID_REPLICA_ASSIGNMENT
+        if len(topic) > _MOVABLE_NAME_LENGTH_MAX:
+            return ErrorCode.INVALID_TOPIC_EXCEPTION
+        try:
+            partition = replicas.partition(topic, index)
+        except KafkaError as error:
+            if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                logs.want(topic, index, directory)
+            return int(error.code)
+        if (topic, index) not in directory.logs and not logs.absent.is_complete:
+            return ErrorCode.KAFKA_STORAGE_ERROR
+        try:
+            replicas.alter_log_dirs.move(partition, directory)
+        except OSError as error:
+            replicas.directory_failed(directory, error)
+            return ErrorCode.KAFKA_STORAGE_ERROR
+        return ErrorCode.NONE
+
+    return _moved(request, move)
+
+
+def _moved(
+    request: AlterReplicaLogDirsRequest, move: Callable[[str, str, int], int]
+) -> AlterReplicaLogDirsResponse:
+    """One answer for each replica; the last directory named for it is the one that counts."""
+    wanted = {
+        (topic.name, index): directory.path
+        for directory in request.dirs
+        for topic in directory.topics
+        for index in topic.partitions
+    }
+    topics: dict[str, AlterReplicaLogDirTopicResult] = {}
+    for (topic, index), path in wanted.items():
+        result = topics.setdefault(topic, AlterReplicaLogDirTopicResult(topic_name=topic))
+        result.partitions.append(
+            AlterReplicaLogDirPartitionResult(
+                partition_index=index, error_code=move(path, topic, index)
+            )
+        )
+    return AlterReplicaLogDirsResponse(results=list(topics.values()))

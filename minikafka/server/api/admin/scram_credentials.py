@@ -1,0 +1,69 @@
+"""DescribeUserScramCredentials (50, v0; KIP-554).
+
+Credentials are metadata. What is told of them is mechanism and iterations, never a key.
+"""
+
+from __future__ import annotations
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.describe_user_scram_credentials import (
+    CredentialInfo,
+    DescribeUserScramCredentialsRequest,
+    DescribeUserScramCredentialsResponse,
+    DescribeUserScramCredentialsResult,
+)
+from minikafka.server.dispatch.context import NodeContext
+from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.security.authorizer.rights import Right
+
+
+def refuse_description(
+    context: NodeContext, request: DescribeUserScramCredentialsRequest, error: KafkaError
+) -> DescribeUserScramCredentialsResponse:
+    """The error of the whole, and once more for each user, whom Kafka does not name here."""
+    return DescribeUserScramCredentialsResponse(
+        error_code=int(error.code),
+        error_message=error.message,
+        results=[_unknown("", error) for _ in request.users or ()],
+    )
+
+
+@handles(
+    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
+    refusal=refuse_description,
+    needs=[Right.DESCRIBE_CLUSTER],
+)
+def describe_user_scram_credentials(
+    context: NodeContext, request: DescribeUserScramCredentialsRequest
+) -> DescribeUserScramCredentialsResponse:
+    """The mechanisms of the users asked for; null or none asks for all."""
+    found: dict[str, list[CredentialInfo]] = {}
+    for (user, mechanism), record in context.services.image.scram_credentials.items():
+        found.setdefault(user, []).append(
+            CredentialInfo(mechanism=mechanism, iterations=record.iterations)
+        )
+    asked = [user.name for user in request.users or []]
+
+    def describe(user: str) -> DescribeUserScramCredentialsResult:
+        if asked.count(user) > 1:
+            raise KafkaError(
+                ErrorCode.DUPLICATE_RESOURCE,
+                "Cannot describe SCRAM credentials for the same user twice in a single request: "
+                f"{user}",
+            )
+        if user not in found:
+            raise KafkaError(
+                ErrorCode.RESOURCE_NOT_FOUND,
+                f"Attempt to describe a user credential that does not exist: {user}",
+            )
+        return DescribeUserScramCredentialsResult(user=user, credential_infos=found[user])
+
+    users = dict.fromkeys(asked or found)
+    return DescribeUserScramCredentialsResponse(results=per_item(users, describe, _unknown))
+
+
+def _unknown(user: str, error: KafkaError) -> DescribeUserScramCredentialsResult:
+    return DescribeUserScramCredentialsResult(
+        user=user, error_code=int(error.code), error_message=error.message
+    )

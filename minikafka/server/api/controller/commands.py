@@ -1,0 +1,44 @@
+"""The controller's commands (`controller/commands.py`) as clients and nodes ask for them.
+
+On the clients' listeners this broker passes them on and hands the answer back, which comes when the
+decision is committed. On the controllers' listener this node decides, or says NOT_CONTROLLER.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from minikafka.protocol.apis import ApiKey, response_class
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.schema import fields_of
+from minikafka.protocol.types import Message
+from minikafka.server.controller_core.commands import COMMANDS
+from minikafka.server.controller_core.refusals import error_text
+from minikafka.server.dispatch.context import NodeContext
+from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
+
+
+def refuse_command(context: NodeContext, request: Message, error: KafkaError) -> Message:
+    """The error of the whole, and of each element where the response has such."""
+    refuse_elements = COMMANDS[ApiKey(request.api_key)].refusal
+    if refuse_elements is None:
+        return refuse_with_error_code(context, request, error)
+    response: Any = response_class(request.api_key)()
+    for field in fields_of(type(response)):
+        if field.name == "error_code" and field.in_version(context.version):
+            response.error_code = int(error.code)
+        elif field.name == "error_message":
+            response.error_message = error_text(error)
+    refuse_elements(request, response, error)
+    return response  # type: ignore[no-any-return]  # the class is known by its key alone
+
+
+async def ask_controller(context: NodeContext, request: Message) -> Message:
+    """The active controller's answer; KafkaError when it refuses the request as a whole."""
+    return await context.ask_controller(request)
+
+
+for _key, _command in COMMANDS.items():
+    # The controller judges them: a broker's ACLs may lag behind.
+    _rights = [*(_command.needs or ()), *_command.checks]
+    handles(_key, refusal=refuse_command, needs=[], checks=_rights)(ask_controller)

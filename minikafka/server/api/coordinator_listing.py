@@ -1,0 +1,50 @@
+"""Listing what all coordinators of a broker have, which may be a hundred thousand of anything."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.apis import response_class
+from minikafka.protocol.encoding import compile_element_encoder
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.types import EncodedArray, Message, Struct
+from minikafka.runtime.slices import Steps
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import CombinedResponse
+from minikafka.server.dispatch.handlers import refuse_with_error_code
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+
+
+def answer_with_all(
+    context: RequestContext,
+    request: Message,
+    runtime: CoordinatorRuntime[Any],
+    *,
+    element_type: type[Struct],
+    of_shard: Callable[[Any], Iterable[Struct | None]],
+    make_response: Callable[[EncodedArray], Message],
+) -> Steps[None]:
+    """Answer with the elements of every shard, once all that was seen of them is committed.
+
+    `of_shard` gives None for each one that is left out. All fails with 14 or 16 if one coordinator
+    is loading or has moved away.
+    """
+    coordinators, listed = list(runtime.contexts()), EncodedArray()
+    encode = compile_element_encoder(response_class(context.api_key), element_type, context.version)
+    for coordinator in coordinators:
+        coordinator.require_active()
+        for element in of_shard(coordinator.shard):
+            if element is not None:
+                encode(element, listed.append)  # bytes are nothing to the garbage collector
+            yield
+
+    def combine(errors: list[KafkaError | None]) -> Message:
+        error = next(filter(None, errors), None)
+        return refuse_with_error_code(context, request, error) if error else make_response(listed)
+
+    whole = CombinedResponse(context, request, refuse_with_error_code, len(coordinators), combine)
+    for index, coordinator in enumerate(coordinators):
+        coordinator.read(whole.part(index, lambda error: error), lambda shard: None)

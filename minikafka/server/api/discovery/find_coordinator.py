@@ -1,0 +1,125 @@
+"""FindCoordinator (key 10, v0-6): who coordinates a group, transaction or share partition.
+
+v1 key types · v4 several keys (KIP-699) · v6 share groups (KIP-932). The coordinator is the leader
+of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the
+key hashes to; the first request creates that topic.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.find_coordinator import (
+    Coordinator,
+    FindCoordinatorRequest,
+    FindCoordinatorResponse,
+)
+from minikafka.server.api.discovery.endpoints import endpoint_for
+from minikafka.server.coordinators.share.state import SharePartitionKey
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles, per_item
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+
+
+class KeyType(IntEnum):
+    """What a key names."""
+
+    GROUP = 0
+    TRANSACTION = 1
+    SHARE = 2
+
+
+_KEY_TYPES = frozenset(KeyType)
+_SEVERAL_KEYS_SINCE = 4
+_SHARE_SINCE = 6
+_OK_MESSAGE = "NONE"
+"""What versions 1 to 3 say on success."""
+
+
+def refuse(
+    context: RequestContext, request: FindCoordinatorRequest, error: KafkaError
+) -> FindCoordinatorResponse:
+    """The error at every key, which names no broker then; here with a text."""
+    refused = [_not_found(key, error) for key in _keys(context, request)]
+    for each in refused:
+        each.error_message = error.message
+    return _response(context, refused)
+
+
+@handles(
+    ApiKey.FIND_COORDINATOR,
+    refusal=refuse,
+    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TRANSACTIONAL_ID, Right.CLUSTER_ACTION],
+)
+def find_coordinator(
+    context: RequestContext, request: FindCoordinatorRequest
+) -> FindCoordinatorResponse:
+    """Look each key up by itself. Raises KafkaError 42 for a type of keys that nobody knows."""
+    if request.key_type not in _KEY_TYPES:
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    found = per_item(
+        _keys(context, request), lambda key: _find(context, request.key_type, key), _not_found
+    )
+    return _response(context, found)
+
+
+def _keys(context: RequestContext, request: FindCoordinatorRequest) -> list[str]:
+    return request.coordinator_keys if context.version >= _SEVERAL_KEYS_SINCE else [request.key]
+
+
+def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
+    """Raises KafkaError 15 (none so far), 30, 31, 53, 42 (no key of that type)."""
+    services, hashed = context.services, key
+    coordinators: CoordinatorRuntime[Any]
+    if key_type == KeyType.SHARE:
+        if context.version < _SHARE_SINCE:
+            raise KafkaError(ErrorCode.INVALID_REQUEST)
+        context.caller.require(Right.CLUSTER_ACTION)
+        try:
+            hashed = SharePartitionKey.parse(key).coordinator_key
+        except ValueError as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST) from error
+        coordinators = services.share_coordinators
+    elif key_type == KeyType.TRANSACTION:
+        context.caller.require(Right.DESCRIBE_TRANSACTIONAL_ID, key)
+        coordinators = services.transactions
+    else:
+        context.caller.require(Right.DESCRIBE_GROUP, key)
+        coordinators = services.groups
+    topic, index = coordinators.topic, coordinators.partition_for(hashed)
+    if index is None:
+        services.auto_topic_creation.create_topics([topic], context.client_id)
+        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    image = services.image
+    broker = image.brokers.get(image.topics[topic].partitions[index].leader)
+    address = None if broker is None or broker.fenced else endpoint_for(context, broker)
+    if broker is None or address is None:
+        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    return Coordinator(key=key, node_id=broker.broker_id, host=address[0], port=address[1])
+
+
+def _not_found(key: str, error: KafkaError) -> Coordinator:
+    return Coordinator(key=key, node_id=-1, port=-1, error_code=int(error.code))
+
+
+def _message(code: int) -> str:
+    return ErrorCode(code).message if code else _OK_MESSAGE
+
+
+def _response(context: RequestContext, found: list[Coordinator]) -> FindCoordinatorResponse:
+    if context.version >= _SEVERAL_KEYS_SINCE:
+        return FindCoordinatorResponse(coordinators=found)
+    (only,) = found
+    return FindCoordinatorResponse(
+        error_code=only.error_code,
+        error_message=only.error_message or _message(only.error_code),
+        node_id=only.node_id,
+        host=only.host,
+        port=only.port,
+    )

@@ -1,0 +1,198 @@
+"""Metadata (key 3, v0-13): the brokers, and who leads the partitions of the topics asked for.
+
+v1 rack, controller, internal flag, null for all topics · v2 cluster id · v3 throttle time · v4
+creation may be forbidden · v5 offline replicas · v7 leader epoch · v8 authorized operations
+(KIP-430; those of the cluster until v10) · v9 flexible · v10 topic ids in answers · v12 topics by
+id (KIP-516) · v13 a top-level error.
+
+A topic that nobody knows is created on the way, unless the request or `auto.create.topics.enable`
+says no. Creation is not waited for: the client is told that the topic is unknown, asks again some
+moments later, and finds it.
+
+A topic that the client may not describe is left out of the list of all; asked for by name, it is
+refused whether it exists or not.
+"""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+    MetadataResponseBroker,
+    MetadataResponseTopic,
+)
+from minikafka.protocol.types import ZERO_UUID, EncodedArray
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.authorized_operations import cluster_operations
+from minikafka.server.api.discovery.listener_view import ListenerView, alive_controller_id
+from minikafka.server.api.discovery.topic_metadata import TopicMetadata
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.image import MetadataImage, TopicImage
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
+from minikafka.server.security.authorizer.caller import Caller
+from minikafka.server.security.authorizer.rights import Right
+
+_Answers = list[TopicImage | MetadataResponseTopic]
+
+_VERSION_OF_NULL_FOR_ALL = 1
+_VERSION_OF_TOPICS_BY_ID = 12
+
+
+def refuse_metadata(
+    context: RequestContext, request: MetadataRequest, error: KafkaError
+) -> MetadataResponse:
+    """No broker and no cluster id, and the error at every topic asked for."""
+    return MetadataResponse(
+        error_code=int(error.code),
+        topics=[
+            MetadataResponseTopic(
+                error_code=int(error.code), name=topic.name or "", topic_id=topic.topic_id
+            )
+            for topic in request.topics or ()
+        ],
+    )
+
+
+@handles(
+    ApiKey.METADATA,
+    refusal=refuse_metadata,
+    checks=[
+        Right.DESCRIBE_TOPIC,
+        Right.CREATE_TOPIC,
+        Right.CREATE_IN_CLUSTER,
+        Right.DESCRIBE_CLUSTER,
+    ],
+)
+def metadata(
+    context: RequestContext, request: MetadataRequest
+) -> MetadataResponse | Steps[MetadataResponse]:
+    """Describe the brokers on the client's listener and the topics asked for.
+
+    Raises `KafkaError` 42 for topic ids before v12, -1 for a topic with neither name nor id.
+    """
+    with_operations = request.include_topic_authorized_operations
+    topics, answers = TopicMetadata(context, with_operations), _topics(context, request)
+    _create_missing(context, request, answers)
+    steps = topics.prepare(each for each in answers if isinstance(each, TopicImage))
+    if not next(steps, False):
+        return _response(context, request, topics.view, topics.encode(answers))
+
+    def respond_when_prepared() -> Steps[MetadataResponse]:
+        for _ in steps:
+            yield
+        # The response is of one moment: what has changed meanwhile is encoded now.
+        current = TopicMetadata(context, with_operations)
+        encoded = current.encode(_topics(context, request))
+        return _response(context, request, current.view, encoded)
+
+    return respond_when_prepared()
+
+
+def _response(
+    context: RequestContext, request: MetadataRequest, view: ListenerView, topics: EncodedArray
+) -> MetadataResponse:
+    return MetadataResponse(
+        brokers=[
+            MetadataResponseBroker(node_id=broker.broker_id, host=host, port=port, rack=broker.rack)
+            for broker, (host, port) in view.listed(include_fenced=True)
+            if not broker.fenced or broker.broker_id in context.services.departed_brokers
+        ],
+        cluster_id=context.services.cluster_id,
+        controller_id=alive_controller_id(context),
+        topics=topics,
+        cluster_authorized_operations=cluster_operations(
+            context.caller, asked=request.include_cluster_authorized_operations
+        ),
+    )
+
+
+def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
+    """Known topics in the order asked for; before them unknown ids, behind them the refused."""
+    image, caller = context.services.image, context.caller
+    asked = request.topics
+    if asked is None or (not asked and context.version < _VERSION_OF_NULL_FOR_ALL):
+        describe = Right.DESCRIBE_TOPIC
+        return [topic for name, topic in image.topics.items() if caller.may(describe, name)]
+    _check_names(context, asked)
+    topic_ids = dict.fromkeys(t.topic_id for t in asked if t.topic_id != ZERO_UUID)
+    if topic_ids:
+        # One id in a request means that all of it goes by id; names are not looked at.
+        answers = [_by_id(image, caller, topic_id) for topic_id in topic_ids]
+    else:
+        creates = _creates(context, request)
+        names = dict.fromkeys(topic.name for topic in asked if topic.name is not None)
+        answers = [_by_name(image, caller, name, creates) for name in names]
+    return sorted(answers, key=_place)
+
+
+def _place(answer: TopicImage | MetadataResponseTopic) -> int:
+    if isinstance(answer, TopicImage):
+        return 1
+    if answer.error_code == ErrorCode.UNKNOWN_TOPIC_ID:
+        return 0
+    return 3 if answer.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED else 2
+
+
+def _by_id(
+    image: MetadataImage, caller: Caller, topic_id: UUID
+) -> TopicImage | MetadataResponseTopic:
+    topic = image.topics_by_id.get(topic_id)
+    if topic is None:
+        code = ErrorCode.UNKNOWN_TOPIC_ID
+    elif denial := caller.denial(Right.DESCRIBE_TOPIC, topic.name):
+        code = denial.code
+    else:
+        return topic
+    return MetadataResponseTopic(error_code=int(code), name=None, topic_id=topic_id)
+
+
+def _by_name(
+    image: MetadataImage, caller: Caller, name: str, creates: bool
+) -> TopicImage | MetadataResponseTopic:
+    """The topic; else it is denied (29), illegal (17), or unknown (3) and perhaps to be created."""
+    topic = image.topics.get(name)
+    denial = caller.denial(Right.DESCRIBE_TOPIC, name)
+    if not denial and topic is None and creates and not caller.may(Right.CREATE_IN_CLUSTER):
+        denial = caller.denial(Right.CREATE_TOPIC, name)
+    if denial:
+        return MetadataResponseTopic(error_code=int(denial.code), name=name)
+    if topic is not None:
+        return topic
+    code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    if illegal_name_reason(name) is not None:
+        code = ErrorCode.INVALID_TOPIC_EXCEPTION
+    return MetadataResponseTopic(
+        error_code=int(code), name=name, is_internal=name in INTERNAL_TOPICS
+    )
+
+
+def _check_names(context: RequestContext, asked: list[MetadataRequestTopic]) -> None:
+    for topic in asked:
+        if context.version < _VERSION_OF_TOPICS_BY_ID:
+            if topic.name is None or topic.topic_id != ZERO_UUID:
+                raise KafkaError(ErrorCode.INVALID_REQUEST)
+        elif topic.name is None and topic.topic_id == ZERO_UUID:
+            # As Kafka 4.3 answers, whose handler fails there.
+            raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
+
+
+def _creates(context: RequestContext, request: MetadataRequest) -> bool:
+    return context.services.settings.auto_create_topics_enable and request.allow_auto_topic_creation
+
+
+def _create_missing(context: RequestContext, request: MetadataRequest, answers: _Answers) -> None:
+    missing = [
+        answer.name or ""
+        for answer in answers
+        if isinstance(answer, MetadataResponseTopic)
+        and answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    ]
+    if missing and _creates(context, request):
+        creation = context.services.auto_topic_creation
+        creation.create_topics(missing, context.client_id, context.caller)

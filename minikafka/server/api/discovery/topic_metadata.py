@@ -1,0 +1,184 @@
+"""What Metadata says of each topic, encoded once and kept until the topic or a broker changes.
+
+Every client asks again and again, and describing 10,000 partitions one by one takes a tenth of a
+second (`python -m bench.storage --only wide-requests`). But most differ only in their index from
+another one, whose bytes then serve for them, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from struct import Struct
+from typing import NamedTuple
+
+from minikafka.protocol.acls import ResourceType
+from minikafka.protocol.encoding import compile_element_encoder
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.metadata import (
+    MetadataResponse,
+    MetadataResponsePartition,
+    MetadataResponseTopic,
+)
+from minikafka.protocol.types import EncodedArray
+from minikafka.server.api.discovery.listener_view import NO_LEADER, ListenerView
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.metadata.image import PartitionImage, TopicImage
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
+
+_VERSION_OF_LISTENER_ERRORS = 6
+_VERSION_OF_TAGS = 9
+_UNSEEN = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_WORK_PER_STEP = 2000
+"""About 1 ms, counted in partitions that are the same as the one before."""
+_WORK_OF_FINDING = 2
+_WORK_OF_ENCODING = 20
+_layout_of = lru_cache(Struct)
+_INDEX = slice(2, 6)
+"""Where an encoded partition has its index, in every version."""
+_MAX_VARIANTS = 8
+
+
+class _Alike(NamedTuple):
+    """A partition that equals this one is encoded by `pack(before, index, after)`."""
+
+    partition: PartitionImage
+    pack: Callable[[bytes, int, bytes], bytes]
+    before: bytes
+    after: bytes
+
+
+class TopicMetadata:
+    """The topics as one request sees them: in its version, with the brokers of its listener.
+
+    Requests that see them alike share the encoded topics, in `services.encoded_topics`. Nothing
+    there depends on who asks: the authorized operations are put in afterwards.
+    """
+
+    def __init__(self, context: RequestContext, with_operations: bool) -> None:
+        self.view = ListenerView(context)
+        self._context = context
+        self._with_operations = with_operations
+        self._alike: dict[tuple[int, ...], _Alike] = {}
+        self._encode_topic, self._encode_partition = (
+            compile_element_encoder(MetadataResponse, element, context.version)
+            for element in (MetadataResponseTopic, MetadataResponsePartition)
+        )
+        variants, topics = context.services.encoded_topics, context.services.image.topics
+        self._variant = context.version, self.view.fingerprint()
+        known = variants.pop(self._variant, {})
+        if len(known) > len(topics):
+            known = {name: known[name] for name in known if name in topics}
+        self._known = variants[self._variant] = known
+        if len(variants) > _MAX_VARIANTS:
+            del variants[next(iter(variants))]
+
+    def encode(self, answers: Iterable[TopicImage | MetadataResponseTopic]) -> EncodedArray:
+        """The `topics` of a response."""
+        encoded = EncodedArray()
+        for answer in answers:
+            if isinstance(answer, MetadataResponseTopic):
+                data, is_seen = self._encoded(answer), answer.error_code not in _UNSEEN
+            else:
+                if not self._is_known(answer):
+                    for _ in self.prepare([answer]):
+                        pass
+                data, is_seen = self._known[answer.name][1], True
+            if self._with_operations and is_seen:
+                data = self._put_operations(data, answer.name or "")
+            encoded.append(data)
+        return encoded
+
+    def _encoded(self, answer: MetadataResponseTopic) -> bytes:
+        encoded: list[bytes] = []
+        self._encode_topic(answer, encoded.append)
+        return encoded[0]
+
+    def _put_operations(self, topic: bytes, name: str) -> bytes:
+        """They are the last field of an encoded topic, before its count of tags if it has one."""
+        operations = self._context.caller.authorized_operations(ResourceType.TOPIC, name)
+        end = len(topic) - (self._context.version >= _VERSION_OF_TAGS)
+        return topic[: end - 4] + operations.to_bytes(4) + topic[end:]
+
+    def prepare(self, topics: Iterable[TopicImage]) -> Iterator[bool]:
+        """Encode the topics that have changed; yields True wherever others should get a turn.
+
+        It ends early if a broker has changed meanwhile.
+        """
+        work, last = 0, None
+        for current in topics:
+            if self._is_known(current):
+                continue
+            topic, partitions = current.copy(), EncodedArray()
+            for index in sorted(topic.partitions):
+                if (partition := topic.partitions[index]) is not last:
+                    last, key = partition, (partition.partition_epoch, *partition.replicas)
+                    like = self._alike.get(key)
+                    if like is None or like.partition != partition:
+                        like = self._alike[key] = self._encode_like(partition)
+                        work += _WORK_OF_ENCODING
+                    _, pack, before, after = like
+                    work += _WORK_OF_FINDING
+                partitions.append(pack(before, index, after))
+                work += 1
+                if work >= _WORK_PER_STEP:
+                    work = 0
+                    yield True
+                    if self.view.fingerprint() != self._variant[1]:
+                        return
+            answer = MetadataResponseTopic(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                is_internal=topic.name in INTERNAL_TOPICS,
+                partitions=partitions,
+            )
+            self._known[topic.name] = topic, self._encoded(answer)
+
+    def _encode_like(self, partition: PartitionImage) -> _Alike:
+        encoded: list[bytes] = []
+        self._encode_partition(_partition(self._context, partition, self.view), encoded.append)
+        before, after = encoded[0][: _INDEX.start], encoded[0][_INDEX.stop :]
+        return _Alike(partition, _layout_of(f">{len(before)}si{len(after)}s").pack, before, after)
+
+    def _is_known(self, topic: TopicImage) -> bool:
+        if topic.name not in self._known:
+            return False
+        known = self._known[topic.name][0]
+        # Partitions are immutable, so this mostly compares identities.
+        return known.topic_id.int == topic.topic_id.int and known.partitions == topic.partitions
+
+
+def _partition(
+    context: RequestContext, partition: PartitionImage, view: ListenerView
+) -> MetadataResponsePartition:
+    replicas, isr = partition.replicas, partition.isr
+    if context.version == 0:
+        # The first clients wanted to see nodes that are there, and an error for the others.
+        replicas = [broker_id for broker_id in replicas if broker_id in view.addresses]
+        isr = [broker_id for broker_id in isr if broker_id in view.addresses]
+    leader = view.leader(partition)
+    return MetadataResponsePartition(
+        error_code=int(_partition_error(context, partition, leader, replicas, isr, view)),
+        leader_id=leader,
+        leader_epoch=partition.leader_epoch,
+        replica_nodes=replicas,
+        isr_nodes=isr,
+        offline_replicas=view.offline_replicas(partition),
+    )
+
+
+def _partition_error(
+    context: RequestContext,
+    partition: PartitionImage,
+    leader: int,
+    replicas: list[int],
+    isr: list[int],
+    view: ListenerView,
+) -> ErrorCode:
+    if leader == NO_LEADER:
+        if partition.leader in view.brokers and context.version >= _VERSION_OF_LISTENER_ERRORS:
+            return ErrorCode.LISTENER_NOT_FOUND
+        return ErrorCode.LEADER_NOT_AVAILABLE
+    if len(replicas) < len(partition.replicas) or len(isr) < len(partition.isr):
+        return ErrorCode.REPLICA_NOT_AVAILABLE
+    return ErrorCode.NONE

@@ -1,0 +1,175 @@
+"""ListGroups (16), DescribeGroups (15), DeleteGroups (42): groups for administrators.
+
+Each broker knows the groups that it coordinates; administrators ask all of them.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.acls import ResourceType
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.delete_groups import (
+    DeletableGroupResult,
+    DeleteGroupsRequest,
+    DeleteGroupsResponse,
+)
+from minikafka.protocol.messages.describe_groups import (
+    DescribedGroup,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+)
+from minikafka.protocol.messages.list_groups import (
+    ListedGroup,
+    ListGroupsRequest,
+    ListGroupsResponse,
+)
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.coordinator_listing import answer_with_all
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import LongResponse
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+
+logger = logging.getLogger("minikafka.coordinators")
+
+_MESSAGE_SINCE = 6
+_DELETED = "group %s is deleted with its offsets; by %s"
+
+
+@handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
+def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
+    """Every group of this broker that the client may describe, or all if it may describe the
+    cluster. All of it fails while one partition is loading.
+    """
+    caller = context.caller
+    sees_all = caller.may(Right.DESCRIBE_CLUSTER)
+
+    def of_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
+        for group in shard.list_groups(request.states_filter, request.types_filter):
+            yield group if sees_all or caller.may(Right.DESCRIBE_GROUP, group.group_id) else None
+
+    return answer_with_all(
+        context,
+        request,
+        context.services.groups,
+        element_type=ListedGroup,
+        of_shard=of_shard,
+        make_response=lambda groups: ListGroupsResponse(groups=groups),
+    )
+
+
+def _refuse_description(
+    context: RequestContext, group_id: str, error: KafkaError
+) -> DescribedGroup:
+    described = DescribedGroup(group_id=group_id, error_code=int(error.code))
+    if context.version >= _MESSAGE_SINCE:
+        described.error_message = error.message
+    return described
+
+
+def refuse_descriptions(
+    context: RequestContext, request: DescribeGroupsRequest, error: KafkaError
+) -> DescribeGroupsResponse:
+    """The error at every group asked for."""
+    return DescribeGroupsResponse(
+        groups=[_refuse_description(context, group_id, error) for group_id in request.groups]
+    )
+
+
+@handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
+def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> Steps[None]:
+    """Each group by itself."""
+    caller = context.caller
+
+    def describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
+        group = shard.describe(group_id, context.version)
+        if request.include_authorized_operations and not group.error_code:
+            group.authorized_operations = caller.authorized_operations(ResourceType.GROUP, group_id)
+        return group
+
+    whole = LongResponse(
+        context,
+        request,
+        refuse_descriptions,
+        len(request.groups),
+        lambda described: DescribeGroupsResponse(groups=described),
+    )
+    for index, group_id in enumerate(request.groups):
+        waiter = whole.part(index, partial(_refuse_description, context, group_id))
+        if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
+            waiter.fail(denial)
+        else:
+            context.services.groups.read(group_id, waiter, partial(describe, group_id))
+        yield
+
+
+def _refuse_deletion(group_id: str, error: KafkaError) -> DeletableGroupResult:
+    return DeletableGroupResult(group_id=group_id, error_code=int(error.code))
+
+
+def refuse_deletions(
+    context: RequestContext, request: DeleteGroupsRequest, error: KafkaError
+) -> DeleteGroupsResponse:
+    """The error at every group asked for."""
+    return DeleteGroupsResponse(
+        results=[_refuse_deletion(group_id, error) for group_id in request.groups_names]
+    )
+
+
+@handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
+def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Steps[None]:
+    """Each group by itself; only groups without members can go."""
+    wanted = list(dict.fromkeys(request.groups_names))
+    whole = LongResponse(
+        context,
+        request,
+        refuse_deletions,
+        len(wanted),
+        lambda results: DeleteGroupsResponse(results=results),
+    )
+    for index, group_id in enumerate(wanted):
+        waiter = whole.part(index, partial(_refuse_deletion, group_id))
+        if denial := context.caller.denial(Right.DELETE_GROUP, group_id):
+            waiter.fail(denial)
+        else:
+            deletion = partial(_delete, context, group_id, waiter)
+            context.services.groups.write(group_id, waiter, deletion)
+        yield
+
+
+def _delete(
+    context: RequestContext,
+    group_id: str,
+    waiter: Waiter,
+    shard: GroupCoordinatorShard,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    group = shard.state.modern_groups.get(group_id)
+    if group is None or group.kind.commits_offsets:
+        shard.delete_group(group_id, waiter, decision)
+        decision.log(_DELETED, group_id, context.who)
+    else:
+        context.services.scope.spawn(
+            _delete_share_group(context, group_id, waiter), "delete a share group"
+        )
+
+
+async def _delete_share_group(context: RequestContext, group_id: str, waiter: Waiter) -> None:
+    """The share coordinator has its progress, which must go first."""
+    try:
+        await context.services.share_group_states.delete_group(group_id)
+    except KafkaError as error:
+        waiter.fail(error)
+    else:
+        logger.info(_DELETED, group_id, context.who)
+        waiter.answer(DeletableGroupResult(group_id=group_id))

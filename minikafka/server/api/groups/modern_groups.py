@@ -1,0 +1,105 @@
+"""What the handlers of consumer, share and streams groups have in common."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from minikafka.protocol.acls import ResourceType
+from minikafka.protocol.apis import response_class
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group.classic.member import Client
+from minikafka.server.dispatch.coordinator_responses import LongResponse
+from minikafka.server.metadata.features import require_feature
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from minikafka.protocol.types import Message
+    from minikafka.runtime.slices import Steps
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.server.coordinators.group.state import GroupsState
+    from minikafka.server.dispatch.context import RequestContext
+
+
+def require_protocol(context: RequestContext, protocol: str, feature: str) -> None:
+    """Raises KafkaError 35 unless the cluster has the feature and this broker the protocol."""
+    services = context.services
+    require_feature(services.image.features, feature)
+    if protocol not in services.settings.group_coordinator_rebalance_protocols:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            f"The protocol {protocol} is not in group.coordinator.rebalance.protocols.",
+        )
+
+
+def client_of(context: RequestContext) -> Client:
+    """Who has sent a heartbeat."""
+    return Client(
+        context.client_id or "", f"/{context.client_host}", context.version, context.caller
+    )
+
+
+def error_fields(error: KafkaError) -> dict[str, Any]:
+    """The code, with a text where that says more than the code."""
+    text = None if error.message == error.code.message else error.message
+    return {"error_code": int(error.code), "error_message": text}
+
+
+def refuse_with_reason(context: RequestContext, request: Message, error: KafkaError) -> Message:
+    """The refusal of a whole request."""
+    return response_class(context.api_key)(**error_fields(error))
+
+
+class Describer(NamedTuple):
+    """The describe API of one kind of group."""
+
+    described_type: type[Any]
+    describe: Callable[[GroupsState, str], Any]
+    topics_in: Callable[[Any], Iterable[str]]
+    """Who may not describe all of these topics is not told about the group."""
+
+    def refuse(self, context: RequestContext, request: Any, error: KafkaError) -> Message:
+        """The error at every group asked for."""
+        return _response(context, [self._refuse_group(each, error) for each in request.group_ids])
+
+    def answer(self, context: RequestContext, request: Any) -> Steps[None]:
+        """Each group by itself."""
+        count = len(request.group_ids)
+        whole = LongResponse(context, request, self.refuse, count, partial(_response, context))
+        for index, group_id in enumerate(request.group_ids):
+            waiter = whole.part(index, partial(self._refuse_group, group_id))
+            if denial := context.caller.denial(Right.DESCRIBE_GROUP, group_id):
+                waiter.fail(denial)
+            elif not group_id:
+                waiter.fail(KafkaError(ErrorCode.INVALID_GROUP_ID))
+            else:
+                query = partial(self._describe, context, request, group_id)
+                context.services.groups.read(group_id, waiter, query)
+            yield
+
+    def _refuse_group(self, group_id: str, error: KafkaError) -> Any:
+        return self.described_type(group_id=group_id, **error_fields(error))
+
+    def _describe(
+        self, context: RequestContext, request: Any, group_id: str, shard: GroupCoordinatorShard
+    ) -> Any:
+        """Raises KafkaError 29, 69."""
+        caller = context.caller
+        group = self.describe(shard.state, group_id)
+        names = dict.fromkeys(self.topics_in(group))
+        if any(caller.denial(Right.DESCRIBE_TOPIC, name) for name in names):
+            raise KafkaError(
+                ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+                "The group has described topic(s) that the client is not authorized to describe.",
+            )
+        if request.include_authorized_operations:
+            group.authorized_operations = caller.authorized_operations(ResourceType.GROUP, group_id)
+        return group
+
+
+def _response(context: RequestContext, groups: list[Any]) -> Message:
+    response_type: Any = response_class(context.api_key)
+    response: Message = response_type(groups=groups)
+    return response

@@ -1,0 +1,110 @@
+"""OffsetCommit (8, v2-10), OffsetDelete (47, v0): how far groups have read.
+
+Topics are looked up here: the coordinator hears only of what exists, with its name and its id
+(v10 has ids in place of names).
+"""
+
+from __future__ import annotations
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+    OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
+)
+from minikafka.protocol.messages.offset_delete import (
+    OffsetDeleteRequest,
+    OffsetDeleteRequestTopic,
+    OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+)
+from minikafka.server.api.groups.group_ids import require_group_id
+from minikafka.server.api.groups.refused_partitions import (
+    PartlyRefusedResponse,
+    take_refused_partitions,
+)
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
+from minikafka.server.security.authorizer.rights import Right
+
+_TOPIC_IDS_SINCE = 10
+
+
+def refuse_commit(
+    context: RequestContext, request: OffsetCommitRequest, error: KafkaError
+) -> OffsetCommitResponse:
+    """The error at every partition."""
+    return OffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
+
+
+def _refused(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic:
+    return OffsetCommitResponseTopic(
+        name=topic.name,
+        topic_id=topic.topic_id,
+        partitions=[
+            OffsetCommitResponsePartition(
+                partition_index=partition.partition_index, error_code=int(code)
+            )
+            for partition in topic.partitions
+        ],
+    )
+
+
+@handles(
+    ApiKey.OFFSET_COMMIT, refusal=refuse_commit, needs=[Right.READ_GROUP], checks=[Right.READ_TOPIC]
+)
+def offset_commit(
+    context: RequestContext, request: OffsetCommitRequest
+) -> OffsetCommitResponse | None:
+    """Commit what exists, refuse the rest by itself."""
+    image = context.services.image
+    refused = _name_topics(context, request) if context.version >= _TOPIC_IDS_SINCE else []
+    refused += take_refused_partitions(context, request.topics, _refused)
+    if not request.topics:
+        return OffsetCommitResponse(topics=refused)
+    for topic in request.topics:
+        topic.topic_id = image.topics[topic.name].topic_id
+    pending = PartlyRefusedResponse(context, request, refuse_commit, refused)
+    version = context.version
+    context.services.groups.write(
+        request.group_id,
+        pending,
+        lambda groups, decision, now: groups.commit(request, version, pending, decision, now),
+    )
+    return None
+
+
+def _name_topics(
+    context: RequestContext, request: OffsetCommitRequest
+) -> list[OffsetCommitResponseTopic]:
+    """Look the topics up by their ids; unknown ones leave the request and come back refused."""
+    by_id = context.services.image.topics_by_id
+    unknown = [topic for topic in request.topics if topic.topic_id not in by_id]
+    request.topics = [topic for topic in request.topics if topic.topic_id in by_id]
+    for topic in request.topics:
+        topic.name = by_id[topic.topic_id].name
+    return [_refused(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
+
+
+@handles(ApiKey.OFFSET_DELETE, needs=[Right.DELETE_GROUP], checks=[Right.READ_TOPIC])
+def offset_delete(context: RequestContext, request: OffsetDeleteRequest) -> None:
+    """Delete the offsets of partitions that exist."""
+    require_group_id(request.group_id)
+    refused = take_refused_partitions(context, request.topics, _not_deleted)
+    pending = PartlyRefusedResponse(context, request, refuse_with_error_code, refused)
+    context.services.groups.write(
+        request.group_id,
+        pending,
+        lambda groups, decision, now: groups.delete_offsets(request, pending, decision),
+    )
+
+
+def _not_deleted(topic: OffsetDeleteRequestTopic, code: ErrorCode) -> OffsetDeleteResponseTopic:
+    partitions = [
+        OffsetDeleteResponsePartition(partition_index=each.partition_index, error_code=int(code))
+        for each in topic.partitions
+    ]
+    return OffsetDeleteResponseTopic(name=topic.name, partitions=partitions)

@@ -1,0 +1,193 @@
+"""OffsetFetch (9, v1-10): what groups have committed.
+
+v2 null topics: all · v8 several groups (KIP-709) · v10 topic ids. A group that is unknown has
+committed nothing; that is no error.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+    OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition,
+    OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+)
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.runtime.slices import Steps
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import LongResponse
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+
+_TOPIC_IDS_SINCE = 10
+_SEVERAL_GROUPS_SINCE = 8
+_GROUP_ERROR_SINCE = 2
+_NO_OFFSET = -1
+
+
+def refuse_fetch(
+    context: RequestContext, request: OffsetFetchRequest, error: KafkaError
+) -> OffsetFetchResponse:
+    """The error at every group, or as the one of the only group."""
+    groups = [_refuse_group(group.group_id, error) for group in _groups(context, request)]
+    return _fetch_response(context, request, groups)
+
+
+@handles(
+    ApiKey.OFFSET_FETCH, refusal=refuse_fetch, checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC]
+)
+def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> Steps[None]:
+    """Each group by itself."""
+    groups = _groups(context, request)
+    whole = LongResponse(
+        context, request, refuse_fetch, len(groups), partial(_fetch_response, context, request)
+    )
+    for index, group in enumerate(groups):
+        waiter = whole.part(index, partial(_refuse_group, group.group_id))
+        if denial := context.caller.denial(Right.DESCRIBE_GROUP, group.group_id):
+            waiter.fail(denial)
+        else:
+            refused = _take_refused_topics(context, group)
+            query = partial(_fetch, context, group, request.require_stable, refused)
+            context.services.groups.read(group.group_id, waiter, query)
+        yield
+
+
+def _fetch(
+    context: RequestContext,
+    group: OffsetFetchRequestGroup,
+    require_stable: bool,
+    refused: list[OffsetFetchResponseTopics],
+    coordinator: GroupCoordinatorShard,
+) -> OffsetFetchResponseGroup:
+    found = coordinator.fetch_offsets(group, require_stable=require_stable)
+    if group.topics is None:
+        caller = context.caller
+        found.topics = [t for t in found.topics if caller.may(Right.DESCRIBE_TOPIC, t.name)]
+    _ids_for_names(context, found)
+    found.topics.extend(refused)
+    return found
+
+
+def _groups(context: RequestContext, request: OffsetFetchRequest) -> list[OffsetFetchRequestGroup]:
+    if context.version >= _SEVERAL_GROUPS_SINCE:
+        return request.groups
+    topics = None
+    if request.topics is not None:
+        topics = [
+            OffsetFetchRequestTopics(name=topic.name, partition_indexes=topic.partition_indexes)
+            for topic in request.topics
+        ]
+    return [OffsetFetchRequestGroup(group_id=request.group_id, topics=topics)]
+
+
+def _refuse_group(group_id: str, error: KafkaError) -> OffsetFetchResponseGroup:
+    return OffsetFetchResponseGroup(group_id=group_id, error_code=int(error.code))
+
+
+def _take_refused_topics(
+    context: RequestContext, group: OffsetFetchRequestGroup
+) -> list[OffsetFetchResponseTopics]:
+    """Topics with an unknown id, and those that may not be described, leave the request."""
+    if group.topics is None:
+        return []
+    refused, allowed = [], []
+    for topic in group.topics:
+        try:
+            if context.version >= _TOPIC_IDS_SINCE:
+                topic.name = _name_of(context, topic)
+            context.caller.require(Right.DESCRIBE_TOPIC, topic.name)
+        except KafkaError as error:
+            refused.append(_refuse_topic(topic, error))
+        else:
+            allowed.append(topic)
+    group.topics = allowed
+    return refused
+
+
+def _name_of(context: RequestContext, topic: OffsetFetchRequestTopics) -> str:
+    image = context.services.image.topics_by_id.get(topic.topic_id)
+    if image is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+    return image.name
+
+
+def _refuse_topic(topic: OffsetFetchRequestTopics, error: KafkaError) -> OffsetFetchResponseTopics:
+    partitions = [
+        OffsetFetchResponsePartitions(
+            partition_index=index, committed_offset=_NO_OFFSET, error_code=int(error.code)
+        )
+        for index in topic.partition_indexes
+    ]
+    return OffsetFetchResponseTopics(
+        name=topic.name, topic_id=topic.topic_id, partitions=partitions
+    )
+
+
+def _ids_for_names(context: RequestContext, found: OffsetFetchResponseGroup) -> None:
+    """Give each topic its id (v10); a deleted topic's offsets cannot be told."""
+    if context.version < _TOPIC_IDS_SINCE:
+        return
+    topics = context.services.image.topics
+    for topic in found.topics:
+        image = topics.get(topic.name)
+        topic.topic_id = ZERO_UUID if image is None else image.topic_id
+    found.topics = [topic for topic in found.topics if topic.topic_id != ZERO_UUID]
+
+
+def _fetch_response(
+    context: RequestContext, request: OffsetFetchRequest, groups: list[OffsetFetchResponseGroup]
+) -> OffsetFetchResponse:
+    if context.version >= _SEVERAL_GROUPS_SINCE:
+        return OffsetFetchResponse(groups=groups)
+    (only,) = groups
+    if only.error_code and context.version < _GROUP_ERROR_SINCE:
+        return OffsetFetchResponse(topics=_error_at_partitions(request, only.error_code))
+    return OffsetFetchResponse(
+        error_code=only.error_code,
+        topics=[
+            OffsetFetchResponseTopic(
+                name=topic.name,
+                partitions=[
+                    OffsetFetchResponsePartition(
+                        partition_index=partition.partition_index,
+                        committed_offset=partition.committed_offset,
+                        committed_leader_epoch=partition.committed_leader_epoch,
+                        metadata=partition.metadata,
+                        error_code=partition.error_code,
+                    )
+                    for partition in topic.partitions
+                ],
+            )
+            for topic in only.topics
+        ],
+    )
+
+
+def _error_at_partitions(request: OffsetFetchRequest, code: int) -> list[OffsetFetchResponseTopic]:
+    """Version 1 has no error of the whole."""
+    return [
+        OffsetFetchResponseTopic(
+            name=topic.name,
+            partitions=[
+                OffsetFetchResponsePartition(
+                    partition_index=index, committed_offset=_NO_OFFSET, error_code=code
+                )
+                for index in topic.partition_indexes
+            ],
+        )
+        for topic in request.topics or []
+    ]

@@ -1,0 +1,81 @@
+"""Requests that write offsets: what is unknown or may not be read never reaches the coordinator.
+
+OffsetCommit, TxnOffsetCommit and OffsetDelete have the same shape but no classes in common: topics
+with a `name` and `partitions`, each with a `partition_index`.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.server.dispatch.coordinator_responses import PendingResponse
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.protocol.errors import KafkaError
+    from minikafka.protocol.types import Message, Struct
+    from minikafka.server.dispatch.context import RequestContext
+    from minikafka.server.dispatch.handlers import Refusal
+
+ResponseTopic = TypeVar("ResponseTopic")
+
+
+def take_refused_partitions(
+    context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
+) -> list[ResponseTopic]:
+    """Remove from the `topics` of a request what is denied or unknown, and return it refused."""
+    image, caller = context.services.image, context.caller
+    refused = []
+    for topic in topics:
+        if denial := caller.denial(Right.READ_TOPIC, topic.name):
+            refused.append(refuse(topic, denial.code))
+            topic.partitions = []
+            continue
+        found = image.topics.get(topic.name)
+        indexes = () if found is None else found.partitions
+        missing = [each for each in topic.partitions if each.partition_index not in indexes]
+        if missing or found is None:
+            unknown = copy(topic)
+            unknown.partitions = missing
+            refused.append(refuse(unknown, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            topic.partitions = [p for p in topic.partitions if p.partition_index in indexes]
+    topics[:] = [topic for topic in topics if topic.partitions]
+    return refused
+
+
+class PartlyRefusedResponse(PendingResponse):
+    """The coordinator's response together with the topics that were `refused` beforehand."""
+
+    __slots__ = ("_refused",)
+
+    def __init__(
+        self, context: RequestContext, request: Message, refusal: Refusal, refused: list[Any]
+    ) -> None:
+        super().__init__(context, request, refusal)
+        self._refused = refused
+
+    def answer(self, response: Struct) -> None:
+        """Send the response; partitions of one topic stand together."""
+        if self._refused:
+            self._add_refused(response)
+        super().answer(response)
+
+    def fail(self, error: KafkaError) -> None:
+        """Send `error` for all that the coordinator was asked."""
+        refusal = self._refusal(self._context, self._request, error)
+        assert refusal is not None, "coordinators always answer"
+        self.answer(refusal)
+
+    def _add_refused(self, response: Any) -> None:
+        if getattr(response, "error_code", 0):
+            return  # A response with an error of its own lists no topics.
+        by_name = {topic.name: topic for topic in response.topics}
+        for refused in self._refused:
+            if refused.name in by_name:
+                by_name[refused.name].partitions.extend(refused.partitions)
+            else:
+                response.topics.append(refused)

@@ -1,0 +1,160 @@
+"""DescribeShareGroupOffsets (90, v0-1): how far share groups have got (KIP-932).
+
+v1 has the lag (KIP-1226): the records from the start offset to the end of the log, less those among
+them that are finished. The share coordinator knows the first and the last, the leader the end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsResponse,
+    DescribeShareGroupOffsetsResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition,
+    DescribeShareGroupOffsetsResponseTopic,
+)
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from minikafka.server.api.partitions.offsets import CONSUMER, EARLIEST, LATEST
+from minikafka.server.coordinators.share.state import SharePartitionKey
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.features import SHARE_VERSION, require_feature
+from minikafka.server.metadata.image import NO_LEADER
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from minikafka.server.broker_services.node_services import BrokerServices
+
+_UNKNOWN: Final = -1
+_LAG_SINCE: Final = 1
+
+Place = tuple[str, int]
+"""(topic, partition)"""
+
+
+def _refuse_group(group_id: str, error: KafkaError) -> DescribeShareGroupOffsetsResponseGroup:
+    return DescribeShareGroupOffsetsResponseGroup(
+        group_id=group_id, error_code=int(error.code), error_message=error.message
+    )
+
+
+def refuse_offsets(
+    context: RequestContext, request: DescribeShareGroupOffsetsRequest, error: KafkaError
+) -> DescribeShareGroupOffsetsResponse:
+    """The error at every group asked for."""
+    groups = [_refuse_group(group.group_id, error) for group in request.groups]
+    return DescribeShareGroupOffsetsResponse(groups=groups)
+
+
+@handles(
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
+    refusal=refuse_offsets,
+    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+)
+async def describe_share_group_offsets(
+    context: RequestContext, request: DescribeShareGroupOffsetsRequest
+) -> DescribeShareGroupOffsetsResponse:
+    """Each group by itself. What does not exist, or has no state, is at -1 and no error."""
+    require_feature(context.services.image.features, SHARE_VERSION)
+    response = DescribeShareGroupOffsetsResponse()
+    for group in request.groups:
+        try:
+            response.groups.append(await _describe(context, group))
+        except KafkaError as error:
+            response.groups.append(_refuse_group(group.group_id, error))
+    return response
+
+
+async def _describe(
+    context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
+) -> DescribeShareGroupOffsetsResponseGroup:
+    """Raises KafkaError 14, 15, 16, 30."""
+    services, group_id = context.services, group.group_id
+    context.caller.require(Right.DESCRIBE_GROUP, group_id)
+    described = DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
+    asked: list[tuple[SharePartitionKey, str, DescribeShareGroupOffsetsResponsePartition]] = []
+    for name, indexes in await _wanted(context, group):
+        denial = context.caller.denial(Right.DESCRIBE_TOPIC, name)
+        topic = None if denial else services.image.topics.get(name)
+        answers = DescribeShareGroupOffsetsResponseTopic(topic_name=name)
+        described.topics.append(answers)
+        if topic is not None:
+            answers.topic_id = topic.topic_id
+        for index in indexes:
+            answer = DescribeShareGroupOffsetsResponsePartition(
+                partition_index=index, start_offset=_UNKNOWN
+            )
+            answers.partitions.append(answer)
+            if denial:
+                answer.error_code, answer.error_message = int(denial.code), denial.message
+            elif topic is not None and index in topic.partitions:
+                asked.append((SharePartitionKey(group_id, topic.topic_id, index), name, answer))
+    summaries = await services.share_group_states.summaries(key for key, _, _ in asked)
+    begun = [(name, key.partition) for key, name, _ in asked if summaries[key].start_offset >= 0]
+    places = begun if context.version >= _LAG_SINCE else []
+    starts, ends = [await _log_offsets(services, places, each) for each in (EARLIEST, LATEST)]
+    for key, name, answer in asked:
+        summary, place = summaries[key], (name, key.partition)
+        if summary.error_code:
+            answer.error_code, answer.error_message = summary.error_code, summary.error_message
+        else:
+            answer.start_offset, answer.leader_epoch = summary.start_offset, summary.leader_epoch
+            if place in ends and summary.delivery_complete_count >= 0:
+                lag = ends[place] - summary.start_offset - summary.delivery_complete_count
+                # What retention has deleted waits for nobody.
+                answer.lag = min(lag, ends[place] - starts.get(place, 0))
+    return described
+
+
+async def _wanted(
+    context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
+) -> list[tuple[str, list[int]]]:
+    """The partitions that are named, else all with a state that the client may know of."""
+    if group.topics is not None:
+        return [(topic.topic_name, topic.partitions) for topic in group.topics]
+    initialized = await context.services.share_group_states.initialized(group.group_id)
+    topics = context.services.image.topics_by_id
+    return [
+        (topics[topic_id].name, sorted(indexes))
+        for topic_id, indexes in initialized.items()
+        if topic_id in topics and context.caller.may(Right.DESCRIBE_TOPIC, topics[topic_id].name)
+    ]
+
+
+async def _log_offsets(
+    services: BrokerServices, places: Iterable[Place], timestamp: int
+) -> dict[Place, int]:
+    """What the leaders say; a partition whose leader does not answer is left out."""
+    by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
+    for name, index in dict.fromkeys(places):
+        partition = services.image.partition(name, index)
+        if partition is not None and partition.leader != NO_LEADER:
+            wanted = ListOffsetsPartition(partition_index=index, timestamp=timestamp)
+            by_leader.setdefault(partition.leader, {}).setdefault(name, []).append(wanted)
+    arrivals: asyncio.Queue[Any] = asyncio.Queue()
+    for leader, partitions in by_leader.items():
+        topics = [ListOffsetsTopic(name=name, partitions=each) for name, each in partitions.items()]
+        request = ListOffsetsRequest(replica_id=CONSUMER, topics=topics)
+        services.channels.send(leader, request, arrivals.put_nowait)
+    responses = [await arrivals.get() for _ in by_leader]
+    return {
+        (topic.name, found.partition_index): found.offset
+        for response in responses
+        if isinstance(response, ListOffsetsResponse)
+        for topic in response.topics
+        for found in topic.partitions
+        if not found.error_code
+    }

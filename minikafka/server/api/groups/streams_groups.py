@@ -1,0 +1,120 @@
+"""StreamsGroupHeartbeat (88, v0), StreamsGroupDescribe (89, v0): streams groups (KIP-1071).
+
+They need the feature `streams.version`, and `streams` among the protocols that the broker offers.
+`coordinators.group.streams` decides.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.messages.streams_group_describe import (
+    DescribedGroup,
+    StreamsGroupDescribeRequest,
+)
+from minikafka.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.groups.modern_groups import (
+    Describer,
+    client_of,
+    refuse_with_reason,
+    require_protocol,
+)
+from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
+from minikafka.server.coordinators.group.streams.descriptions import describe
+from minikafka.server.coordinators.group.streams.heartbeat import heartbeat
+from minikafka.server.coordinators.group.streams.topology import (
+    check_topic_names,
+    listing,
+    topic_names,
+)
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import PendingResponse
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.features import STREAMS_VERSION
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.protocol.messages.create_topics import CreatableTopic
+
+_PROTOCOL: Final = "streams"
+_HEARTBEATS_BETWEEN_ATTEMPTS: Final = 2
+_REASON_LENGTH: Final = 500
+
+
+class _PendingHeartbeat(PendingResponse):
+    """Has the internal topics created that the group lacks, with the rights of this member."""
+
+    __slots__ = ()
+
+    def answer(self, result: Any) -> None:
+        """Send the response of a `HeartbeatResult`."""
+        response, missing_topics = result
+        if missing_topics:
+            pause_s = _HEARTBEATS_BETWEEN_ATTEMPTS * response.heartbeat_interval_ms / 1000
+            hindrance = self._create(missing_topics, pause_s)
+            for status in response.status:
+                if hindrance and status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
+                    status.status_detail += f"; {hindrance}"
+        super().answer(response)
+
+    def _create(self, topics: Sequence[CreatableTopic], pause_s: float) -> str | None:
+        """What is known to stand in the way, if anything."""
+        context = self._context
+        caller = context.caller
+        if not caller.may(Right.CREATE_IN_CLUSTER) and (
+            denied := [each.name for each in topics if caller.denial(Right.CREATE_TOPIC, each.name)]
+        ):
+            return f"Unauthorized to CREATE on topics {listing(denied)}."
+        failures = context.services.auto_topic_creation.create_streams_topics(
+            topics, context.client_id, caller, pause_s
+        )
+        reasons = [f"{name} ({reason[:_REASON_LENGTH]})" for name, reason in failures.items()]
+        return f"Creation failed: {listing(reasons)}." if reasons else None
+
+
+@handles(
+    ApiKey.STREAMS_GROUP_HEARTBEAT,
+    refusal=refuse_with_reason,
+    needs=[Right.READ_GROUP],
+    checks=[Right.DESCRIBE_TOPIC, Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER],
+)
+def streams_group_heartbeat(context: RequestContext, request: StreamsGroupHeartbeatRequest) -> None:
+    """Join with a topology, go on, acknowledge the tasks that were given and taken, leave."""
+    require_protocol(context, _PROTOCOL, STREAMS_VERSION)
+    if request.topology is not None:
+        names = topic_names(request.topology.subtopologies)
+        check_topic_names(names)
+        for name in names:
+            context.caller.require(Right.DESCRIBE_TOPIC, name)
+    pending = _PendingHeartbeat(context, request, refuse_with_reason)
+    context.services.groups.write(
+        request.group_id,
+        pending,
+        lambda shard, decision, now: heartbeat(
+            shard.state, request, client_of(context), pending, decision, now
+        ),
+    )
+
+
+def _topics_of_topology(group: DescribedGroup) -> list[str]:
+    return [] if group.topology is None else topic_names(group.topology.subtopologies or ())
+
+
+_DESCRIBER: Final = Describer(DescribedGroup, describe, _topics_of_topology)
+
+
+@handles(
+    ApiKey.STREAMS_GROUP_DESCRIBE,
+    refusal=_DESCRIBER.refuse,
+    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+)
+def describe_streams_groups(
+    context: RequestContext, request: StreamsGroupDescribeRequest
+) -> Steps[None]:
+    """Each group by itself."""
+    require_protocol(context, _PROTOCOL, STREAMS_VERSION)
+    return _DESCRIBER.answer(context, request)

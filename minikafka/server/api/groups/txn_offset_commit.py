@@ -1,0 +1,131 @@
+"""TxnOffsetCommit (28, v0-5): a group's offsets become part of a producer's transaction.
+
+v3 the consumer that they come from (KIP-447) · v4 TRANSACTION_ABORTABLE · v5 the group's partition
+is added to the transaction here, before it was by AddOffsetsToTxn (KIP-890). Until the transaction
+ends nobody sees them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestTopic,
+    TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+)
+from minikafka.server.api.groups.refused_partitions import (
+    PartlyRefusedResponse,
+    take_refused_partitions,
+)
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.transaction_verifier import TopicPartition
+
+_OPERATIONS = {
+    4: TransactionSupportedOperation.GENERIC_ERROR_SUPPORTED,
+    5: TransactionSupportedOperation.ADD_PARTITION,
+}
+
+
+def refuse_commit(
+    context: RequestContext, request: TxnOffsetCommitRequest, error: KafkaError
+) -> TxnOffsetCommitResponse:
+    """The error at every partition."""
+    return TxnOffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
+
+
+def _refused(topic: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic:
+    return TxnOffsetCommitResponseTopic(
+        name=topic.name,
+        partitions=[
+            TxnOffsetCommitResponsePartition(
+                partition_index=partition.partition_index, error_code=int(code)
+            )
+            for partition in topic.partitions
+        ],
+    )
+
+
+@handles(
+    ApiKey.TXN_OFFSET_COMMIT,
+    refusal=refuse_commit,
+    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
+    checks=[Right.READ_TOPIC],
+)
+def txn_offset_commit(
+    context: RequestContext, request: TxnOffsetCommitRequest
+) -> TxnOffsetCommitResponse | None:
+    """Stage what exists, refuse the rest by itself. Raises KafkaError 24, 15, 16."""
+    if not request.group_id:
+        raise KafkaError(ErrorCode.INVALID_GROUP_ID)
+    refused = take_refused_partitions(context, request.topics, _refused)
+    if not request.topics:
+        return TxnOffsetCommitResponse(topics=refused)
+    services = context.services
+    index = services.groups.partition_for(request.group_id)
+    if index is None:
+        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    try:
+        partition = services.replicas.leader(CONSUMER_OFFSETS_TOPIC, index)
+    except KafkaError as error:  # Perhaps the metadata have only just named this broker.
+        raise KafkaError(ErrorCode.NOT_COORDINATOR) from error
+    pending = PartlyRefusedResponse(context, request, refuse_commit, refused)
+    _verify_and_stage(context, request, partition, pending)
+    return None
+
+
+def _verify_and_stage(
+    context: RequestContext,
+    request: TxnOffsetCommitRequest,
+    partition: Partition,
+    pending: PartlyRefusedResponse,
+) -> None:
+    """Like produced batches, offsets begin a transaction only if its coordinator agrees."""
+    services = context.services
+    producer = request.producer_id, request.producer_epoch
+    operation = _OPERATIONS.get(context.version, TransactionSupportedOperation.DEFAULT_ERROR)
+    guard = partition.log.producers.verification_guard(
+        *producer,
+        sequence=0,
+        supports_epoch_bump=operation is TransactionSupportedOperation.ADD_PARTITION,
+        wall_ms=services.wall_clock.now_ms(),
+    )
+
+    def stage(groups: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
+        # Behind their marker, offsets would open a transaction that nobody ends.
+        partition.log.producers.check_guard(*producer, guard)
+        groups.commit_in_transaction(request, pending, decision, now)
+
+    def on_verified(errors: dict[TopicPartition, KafkaError]) -> None:
+        if errors:
+            pending.fail(_for_client(*errors.values()))
+        else:
+            services.groups.write(request.group_id, pending, stage)
+
+    if guard is None:
+        on_verified({})
+        return
+    partitions = [(partition.topic, partition.index)]
+    services.transaction_managers.verifier.add_or_verify(
+        request.transactional_id, *producer, partitions, operation, on_verified
+    )
+
+
+def _for_client(error: KafkaError) -> KafkaError:
+    """The error after which producers repeat a commit, for that after which they repeat a batch."""
+    if error.code is ErrorCode.NOT_ENOUGH_REPLICAS:
+        return KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+    return error

@@ -1,0 +1,210 @@
+"""Produce (key 0, v3-13): batches go to the log as the bytes they came in.
+
+v5 log start offset · v8 record errors and a message · v9 flexible · v10 leader hints (KIP-951) ·
+v12 the client speaks transactions v2 · v13 topic ids. Advertised from 0 for old librdkafka, but
+below 3 the connection is closed, as Kafka does.
+
+Here a request becomes batches and their results an answer; what may be written is decided by
+`replication.appending`. Only bytes that cannot be a batch of any format fail their partition here
+and the whole request there. acks=0 is never answered; an error in it closes the connection, so that
+the client notices.
+"""
+
+from __future__ import annotations
+
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS, ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.produce import (
+    BatchIndexAndErrorMessage,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceResponse,
+)
+from minikafka.records.validation import InvalidRecordsError
+from minikafka.server.api.partitions.leader_hints import add_leader_hints
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import Result, handles
+from minikafka.server.replication.appended import Appended
+from minikafka.server.replication.delayed_produce import DelayedProduce, Errors
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.requested_partition import RequestedPartition
+from minikafka.server.replication.transaction_verification import Verified, is_transactional
+from minikafka.server.security.authorizer.rights import Right
+
+Batches = dict[RequestedPartition, "memoryview | None"]
+ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
+
+_VERSION_OF_LEADER_HINTS = 10
+_WITHOUT_LOG_START = (
+    ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.KAFKA_STORAGE_ERROR,
+    ErrorCode.INVALID_TOPIC_EXCEPTION,
+    ErrorCode.INVALID_REQUIRED_ACKS,
+)
+
+
+def refuse_produce(
+    context: RequestContext, request: ProduceRequest, error: KafkaError
+) -> ProduceResponse | None:
+    """A refused request names every partition with the error; with acks=0 the connection goes."""
+    if request.acks == 0:
+        context.exchange.close(f"produce with acks=0 failed: {error}")
+        return None
+    return _response(context, [(requested, error) for requested in _batches(request)], {})
+
+
+@handles(
+    ApiKey.PRODUCE, refusal=refuse_produce, checks=[Right.WRITE_TOPIC, Right.WRITE_TRANSACTIONAL_ID]
+)
+def produce(context: RequestContext, request: ProduceRequest) -> Result:
+    """Append every partition's batch; answer now, or when that is replicated and flushed."""
+    batches = _batches(request)
+    if not any(map(is_transactional, batches.values())):
+        denied = {} if context.services.authorizer is None else _denied(context, request, batches)
+        return _append(context, request, batches, denied)
+    if request.transactional_id is None:
+        raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    denied = {}
+    if context.services.authorizer is not None:
+        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
+        denied = _denied(context, request, batches)
+    # The coordinator must not add to a transaction what its producer may not write to.
+    allowed = {key: batches[key] for key in batches if key not in denied} if denied else batches
+    verification = context.services.transaction_verification
+    verified = verification.verify(request.transactional_id, allowed, context.version)
+    if verified.done():
+        return _append(context, request, batches, verified.result() | denied)
+    # The request's frame is gone by then.
+    copies = {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
+
+    async def append_when_verified() -> ProduceResponse | None:
+        return _append(context, request, copies, await verified | denied)
+
+    return append_when_verified()
+
+
+def _batches(request: ProduceRequest) -> Batches:
+    """Of several batches for one partition the last counts."""
+    batches: Batches = {}
+    known: dict[object, RequestedPartition] = {}
+    for topic in request.topic_data:
+        name, topic_id = topic.name, topic.topic_id
+        for data in topic.partition_data:
+            requested = RequestedPartition(name, topic_id, data.index)
+            requested = known.setdefault((topic_id.int or name, data.index), requested)
+            batches[requested] = data.records  # type: ignore[assignment]  # decoded as a view
+    return batches
+
+
+def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) -> Verified:
+    """The partitions that the client may not write to, each with its error.
+
+    An unknown id is among them: its topic may appear while a transaction is being verified.
+    """
+    caller, by_id = context.caller, context.services.image.topics_by_id
+    errors: dict[object, KafkaError] = {}
+    for topic in request.topic_data:
+        if context.version < VERSION_OF_TOPIC_IDS:
+            error = caller.denial(Right.WRITE_TOPIC, topic.name)
+        elif known := by_id.get(topic.topic_id):
+            error = caller.denial(Right.WRITE_TOPIC, known.name)
+        else:
+            error = KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if error:
+            errors[topic.topic_id.int or topic.name] = error
+    if not errors:
+        return {}
+    return {key: error for key in batches if (error := errors.get(key.topic_id.int or key.topic))}
+
+
+def _append(
+    context: RequestContext, request: ProduceRequest, batches: Batches, verified: Verified
+) -> ProduceResponse | None:
+    append, acks = context.services.appender.append, request.acks
+    results: ProduceResults = []
+    required_offsets: dict[Partition, int] = {}
+    failure = None
+    for requested, records in batches.items():
+        try:
+            state = verified.get(requested)
+            if isinstance(state, KafkaError):
+                raise state
+            appended = append(requested, records, acks, context.version, context.client_id, state)
+        except KafkaError as error:
+            results.append((requested, failure := error))
+            if requested.partition is not None and requested.partition.traffic is not None:
+                requested.partition.traffic.produce_refused(error.code)
+            continue
+        results.append((requested, appended))
+        assert requested.partition is not None, "it has been appended to"
+        if not requested.partition.is_acknowledged(appended.required_offset, acks):
+            required_offsets[requested.partition] = appended.required_offset
+
+    def complete(errors: Errors) -> None:
+        context.send_response(_response(context, results, errors))
+
+    if acks and required_offsets:
+        delayed = DelayedProduce(
+            context.services.purgatory, required_offsets, acks, request.timeout_ms, complete
+        )
+        context.exchange.when_closed(delayed.cancel)
+        context.exchange.let_produce_pass()
+    elif acks:
+        return _response(context, results, {})
+    elif failure is not None:
+        refuse_produce(context, request, failure)
+    else:
+        context.exchange.no_answer()
+    return None
+
+
+def _response(context: RequestContext, results: ProduceResults, errors: Errors) -> ProduceResponse:
+    """The whole response. `errors` are of batches that are in the log, but not acknowledged."""
+    topics: dict[object, TopicProduceResponse] = {}
+    failed = []
+    for requested, result in results:
+        if isinstance(result, Appended):
+            answer = PartitionProduceResponse()  # filled in, which is faster than keywords
+            answer.index = requested.index
+            answer.base_offset = result.base_offset
+            answer.log_append_time_ms = result.log_append_time
+            answer.log_start_offset = result.log_start_offset
+            if requested.partition in errors:
+                answer.error_code = int(errors[requested.partition].code)
+        else:
+            answer = _refused(requested, result)
+        if answer.error_code:
+            failed.append((requested, answer))
+        key = requested.topic_id.int or requested.topic
+        topic = topics.get(key)
+        if topic is None:
+            topic = topics[key] = TopicProduceResponse(
+                name=requested.topic, topic_id=requested.topic_id, partition_responses=[]
+            )
+        topic.partition_responses.append(answer)
+    response = ProduceResponse(responses=list(topics.values()))
+    if failed and context.version >= _VERSION_OF_LEADER_HINTS:
+        response.node_endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
+    return response
+
+
+def _refused(requested: RequestedPartition, error: KafkaError) -> PartitionProduceResponse:
+    """For a batch that was not appended. Only errors that the log found tell its start offset."""
+    refused = PartitionProduceResponse(
+        index=requested.index, error_code=int(error.code), base_offset=-1, log_append_time_ms=-1
+    )
+    is_from_the_log = error.code not in _WITHOUT_LOG_START
+    if isinstance(error, InvalidRecordsError):
+        is_from_the_log = not error.before_log
+        # Only a refused batch is explained; the other codes speak for themselves, as in Kafka.
+        refused.error_message = error.message or None
+        refused.record_errors = [
+            BatchIndexAndErrorMessage(batch_index=index, batch_index_error_message=message)
+            for index, message in error.record_errors
+        ]
+    if is_from_the_log and requested.partition is not None:
+        refused.log_start_offset = requested.partition.log.log_start_offset
+    return refused

@@ -1,0 +1,281 @@
+"""ShareFetch (key 78) and ShareAcknowledge (key 79), v1-2: a member takes records of a queue, and
+says what has become of them (KIP-932).
+
+v2 modes of acquiring (KIP-1206), renewal of locks (KIP-1222). Acknowledgements come first, and are
+answered when the share coordinator has them; so a fetch finds the window as they have left it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages import share_acknowledge, share_fetch
+from minikafka.protocol.messages.share_acknowledge import (
+    ShareAcknowledgeRequest,
+    ShareAcknowledgeResponse,
+)
+from minikafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
+from minikafka.server.api.partitions.leader_hints import add_leader_hints
+from minikafka.server.broker_services.share.delayed_share_fetch import (
+    AcquiredRecords,
+    DelayedShareFetch,
+    ShareFetchParams,
+)
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.dispatch.throttling import MeteredContext
+from minikafka.server.metadata.features import SHARE_VERSION, require_feature
+from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
+from minikafka.server.replication.requested_partition import RequestedPartition
+from minikafka.server.replication.share.sessions import TopicIdPartition
+from minikafka.server.replication.share.share_partition import Demand
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.broker_services.share.delayed_share_fetch import ShareFetchResults
+    from minikafka.server.replication.share.sessions import ShareSession
+
+Request = ShareFetchRequest | ShareAcknowledgeRequest
+Acknowledged = dict[TopicIdPartition, KafkaError | None]
+
+BATCH_OPTIMIZED: Final = 0
+RECORD_LIMIT: Final = 1
+_MAX_MEMBER_ID_LENGTH: Final = 36
+_RIGHTS: Final = (Right.READ_GROUP, Right.READ_TOPIC)
+
+
+def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
+    """The code at the top, without partitions; a text only where it says what to do."""
+    kind = ShareFetchResponse if context.api_key == ApiKey.SHARE_FETCH else ShareAcknowledgeResponse
+    text = error.message if error.code == ErrorCode.UNSUPPORTED_VERSION else None
+    return kind(error_code=int(error.code), error_message=text)
+
+
+@handles(ApiKey.SHARE_FETCH, refusal=refuse, checks=_RIGHTS)
+def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
+    """Acknowledge, then acquire. Raises KafkaError 30, 35, 42, 122, 123."""
+    group_id, member_id = _member(context, request)
+    manager, epoch = context.services.share.partitions, request.share_session_epoch
+    said = {place: batches for place, batches in _named(request).items() if batches}
+    asks_for = request.max_wait_ms or request.min_bytes or request.max_bytes or request.max_records
+    if (
+        request.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT)
+        or (request.is_renew_ack and asks_for)
+        or (epoch == INITIAL_EPOCH and said)
+    ):
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    if epoch != INITIAL_EPOCH:
+        session = manager.sessions.advance(group_id, member_id, epoch)
+    elif context.exchange.closed:  # Nothing would end its session.
+        return
+    else:
+        try:
+            session = manager.open_session(group_id, member_id, context.exchange.connection)
+        except KafkaError as error:
+            _LateRefusal(context, request, error)
+            return
+    for topic in request.topics if epoch != FINAL_EPOCH else ():
+        for partition in topic.partitions:
+            session.add((topic.topic_id, partition.partition_index))
+    for forgotten in request.forgotten_topics_data:
+        for index in forgotten.partitions:
+            manager.forget(session, (forgotten.topic_id, index))
+    deadline_ms = context.now_ms() + request.max_wait_ms
+    _acknowledge(
+        context, request, session, said, partial(_fetch, context, request, session, deadline_ms)
+    )
+
+
+@handles(ApiKey.SHARE_ACKNOWLEDGE, refusal=refuse, checks=_RIGHTS)
+def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> None:
+    """Raises KafkaError 30, 35, 42, 122, 123."""
+    group_id, member_id = _member(context, request)
+    sessions = context.services.share.partitions.sessions
+    session = sessions.advance(group_id, member_id, request.share_session_epoch)
+
+    def respond(acknowledged: Acknowledged) -> None:
+        answers = {
+            place: share_acknowledge.PartitionData(partition_index=place[1])
+            for place in acknowledged
+        }
+        for place, error in acknowledged.items():
+            if error is not None:
+                answers[place].error_code = int(error.code)
+                answers[place].error_message = error.message
+        response = ShareAcknowledgeResponse()
+        _fill(context, response, share_acknowledge.ShareAcknowledgeTopicResponse, session, answers)
+        response.node_endpoints = _leader_hints(context, share_acknowledge, answers, acknowledged)
+        context.send_response(response)
+
+    _acknowledge(context, request, session, _named(request), respond)
+
+
+def _member(context: RequestContext, request: Request) -> tuple[str, str]:
+    """(group id, member id) of a request that may be served."""
+    require_feature(context.services.image.features, SHARE_VERSION)
+    if not request.group_id:
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    context.caller.require(Right.READ_GROUP, request.group_id)
+    if not request.member_id or len(request.member_id) > _MAX_MEMBER_ID_LENGTH:
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    return request.group_id, request.member_id
+
+
+def _named(request: Request) -> dict[TopicIdPartition, list[Any]]:
+    """The acknowledgements of each partition, which may be named more than once."""
+    named: dict[TopicIdPartition, list[Any]] = {}
+    for topic in request.topics:
+        for partition in topic.partitions:
+            place = topic.topic_id, partition.partition_index
+            named.setdefault(place, []).extend(partition.acknowledgement_batches)
+    return named
+
+
+def _acknowledge(
+    context: RequestContext,
+    request: Request,
+    session: ShareSession,
+    said: dict[TopicIdPartition, list[Any]],
+    then: Callable[[Acknowledged], None],
+) -> None:
+    """Apply acknowledgements, end the session if this is its last request, and go on when every
+    partition has its result."""
+    manager, caller = context.services.share.partitions, context.caller
+    acknowledged: Acknowledged = {}
+    is_applied = False
+
+    def done(place: TopicIdPartition, error: KafkaError | None) -> None:
+        acknowledged[place] = error
+        if is_applied and len(acknowledged) == len(said):
+            then(acknowledged)
+
+    for place, batches in said.items():
+        on_written = partial(done, place)
+        manager.acknowledge(session, place, batches, caller, request.is_renew_ack, on_written)
+    if request.share_session_epoch == FINAL_EPOCH:
+        manager.close_session(session)
+    is_applied = True
+    if len(acknowledged) == len(said):
+        then(acknowledged)
+
+
+def _fetch(
+    context: RequestContext,
+    request: ShareFetchRequest,
+    session: ShareSession,
+    deadline_ms: int,
+    acknowledged: Acknowledged,
+) -> None:
+    respond = partial(_respond, context, request, session, acknowledged)
+    if session.is_closed:
+        respond({})
+        return
+    max_bytes = min(request.max_bytes, context.services.settings.fetch_max_bytes)
+    if isinstance(context, MeteredContext):
+        max_bytes = context.fetch_max_bytes(max_bytes)
+    demand = Demand(
+        session.member_id,
+        request.max_records,
+        request.batch_size,
+        request.share_acquire_mode == RECORD_LIMIT,
+    )
+    params = ShareFetchParams(
+        demand, min(request.min_bytes, max_bytes), max_bytes, context.caller, context.exchange
+    )
+    delayed = DelayedShareFetch(context.services.share.partitions, session, params, respond)
+    delayed.start(deadline_ms - context.now_ms())
+
+
+def _respond(
+    context: RequestContext,
+    request: ShareFetchRequest,
+    session: ShareSession,
+    acknowledged: Acknowledged,
+    results: ShareFetchResults | KafkaError,
+) -> None:
+    """The partitions with records, an error or an acknowledgement's result, and the new ones."""
+    if isinstance(results, KafkaError):
+        context.send_response(refuse(context, request, results))
+        return
+    answers = {
+        place: share_fetch.PartitionData(partition_index=place[1])
+        for place in (*results, *acknowledged, *session.unanswered)
+    }
+    session.unanswered.clear()
+    errors, size_bytes = {}, 0
+    for place, error in acknowledged.items():
+        if error is not None:
+            errors[place] = error
+            answers[place].acknowledge_error_code = int(error.code)
+            answers[place].acknowledge_error_message = error.message
+    for place, result in results.items():
+        answer = answers[place]
+        if isinstance(result, AcquiredRecords):
+            size_bytes += result.records.size
+            answer.records = result.records
+            answer.acquired_records = [
+                share_fetch.AcquiredRecords(first_offset=first, last_offset=last, delivery_count=n)
+                for first, last, n in result.ranges
+            ]
+        else:
+            errors[place] = result
+            answer.error_code, answer.error_message = int(result.code), result.message
+    if isinstance(context, MeteredContext):
+        context.charge_fetched(size_bytes)
+    response = ShareFetchResponse()
+    _fill(context, response, share_fetch.ShareFetchableTopicResponse, session, answers)
+    response.node_endpoints = _leader_hints(context, share_fetch, answers, errors)
+    context.send_response(response)
+
+
+def _fill(
+    context: RequestContext,
+    response: ShareFetchResponse | ShareAcknowledgeResponse,
+    make_topic: Callable[..., Any],
+    session: ShareSession,
+    answers: dict[TopicIdPartition, Any],
+) -> None:
+    topics: dict[UUID, list[Any]] = {}
+    for (topic_id, _), answer in answers.items():
+        topics.setdefault(topic_id, []).append(answer)
+    response.responses = [make_topic(topic_id=each, partitions=p) for each, p in topics.items()]
+    config = context.services.share.partitions.parts.configs.delivery(session.group_id)
+    response.acquisition_lock_timeout_ms = config.record_lock_duration_ms
+
+
+def _leader_hints(
+    context: RequestContext, messages: Any, answers: dict[TopicIdPartition, Any], errors: Any
+) -> list[Any]:
+    """`messages` is the module of the response; `errors` has the partitions that may have moved."""
+    failed = [(RequestedPartition("", *at), answers[at]) for at, error in errors.items() if error]
+    return add_leader_hints(context, failed, messages.LeaderIdAndEpoch, messages.NodeEndpoint)
+
+
+class _LateRefusal:
+    """There is no room for a session: the answer takes the request's time, or its client would ask
+    again without a pause."""
+
+    def __init__(
+        self, context: RequestContext, request: ShareFetchRequest, error: KafkaError
+    ) -> None:
+        self._context = context
+        self._response = refuse(context, request, error)
+        purgatory = context.services.purgatory
+        purgatory.park(self, request.max_wait_ms)
+        context.exchange.when_closed(partial(purgatory.release, self))
+
+    def try_complete(self) -> None:
+        """It waits for nothing but time."""
+
+    def expire(self) -> None:
+        self._context.send_response(self._response)
+
+    def fail(self, error: KafkaError) -> None:
+        self._context.exchange.close(str(error))

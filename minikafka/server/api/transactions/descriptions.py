@@ -1,0 +1,128 @@
+"""ListTransactions (66, v0-2), DescribeTransactions (65, v0): transactions from outside (KIP-664).
+
+Each broker knows the transactions that it coordinates; administrators ask all of them. v1 running
+longer than (KIP-994) · v2 ids that match a regular expression (KIP-1152).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages import describe_transactions, list_transactions
+from minikafka.protocol.messages.describe_transactions import (
+    DescribeTransactionsRequest,
+    DescribeTransactionsResponse,
+)
+from minikafka.protocol.messages.list_transactions import (
+    ListTransactionsRequest,
+    ListTransactionsResponse,
+)
+from minikafka.runtime.slices import Steps
+from minikafka.server.api.coordinator_listing import answer_with_all
+from minikafka.server.coordinators.transaction.descriptions import STATES
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import LongResponse
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.regex.errors import PatternError
+from minikafka.server.regex.pattern import Pattern
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
+    from minikafka.server.security.authorizer.caller import Caller
+
+
+@handles(ApiKey.LIST_TRANSACTIONS, checks=[Right.DESCRIBE_TRANSACTIONAL_ID])
+def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps[None]:
+    """Every transaction of this broker that passes the filters and that the client may describe;
+    all fails while one partition is loading. Raises KafkaError 128 for a pattern that is none.
+    """
+    caller, describe = context.caller, Right.DESCRIBE_TRANSACTIONAL_ID
+    pattern = _pattern(request.transactional_id_pattern)
+    wall_ms = context.services.wall_clock.now_ms()
+    unknown_states = [each for each in request.state_filters if each not in STATES]
+
+    def of_shard(
+        shard: TransactionCoordinatorShard,
+    ) -> Iterator[list_transactions.TransactionState | None]:
+        for each in shard.list_transactions(request, wall_ms):
+            name = each.transactional_id
+            is_wanted = pattern is None or pattern.matches(name)
+            yield each if is_wanted and caller.may(describe, name) else None
+
+    return answer_with_all(
+        context,
+        request,
+        context.services.transactions,
+        element_type=list_transactions.TransactionState,
+        of_shard=of_shard,
+        make_response=lambda listed: ListTransactionsResponse(
+            unknown_state_filters=unknown_states, transaction_states=listed
+        ),
+    )
+
+
+def _pattern(text: str | None) -> Pattern | None:
+    if not text:
+        return None
+    try:
+        return Pattern(text)
+    except PatternError as error:
+        raise KafkaError(ErrorCode.INVALID_REGULAR_EXPRESSION, str(error)) from error
+
+
+def _refuse_description(
+    transactional_id: str, error: KafkaError
+) -> describe_transactions.TransactionState:
+    return describe_transactions.TransactionState(
+        error_code=int(error.code), transactional_id=transactional_id
+    )
+
+
+def refuse_descriptions(
+    context: RequestContext, request: DescribeTransactionsRequest, error: KafkaError
+) -> DescribeTransactionsResponse:
+    """The error at every id asked for."""
+    return DescribeTransactionsResponse(
+        transaction_states=[_refuse_description(each, error) for each in request.transactional_ids]
+    )
+
+
+@handles(
+    ApiKey.DESCRIBE_TRANSACTIONS,
+    refusal=refuse_descriptions,
+    checks=[Right.DESCRIBE_TRANSACTIONAL_ID, Right.DESCRIBE_TOPIC],
+)
+def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> Steps[None]:
+    """Each transactional id by itself."""
+    ids, caller = request.transactional_ids, context.caller
+    whole = LongResponse(
+        context,
+        request,
+        refuse_descriptions,
+        len(ids),
+        lambda states: DescribeTransactionsResponse(transaction_states=states),
+    )
+    for index, transactional_id in enumerate(ids):
+        waiter = whole.part(index, partial(_refuse_description, transactional_id))
+        if denial := caller.denial(Right.DESCRIBE_TRANSACTIONAL_ID, transactional_id):
+            waiter.fail(denial)
+        else:
+            query = partial(_describe, caller, transactional_id)
+            context.services.transactions.read(transactional_id, waiter, query)
+        yield
+
+
+def _describe(
+    caller: Caller, transactional_id: str, shard: TransactionCoordinatorShard
+) -> describe_transactions.TransactionState:
+    """Without the topics that `caller` may not see."""
+    state = shard.describe(transactional_id)
+    state.topics = [each for each in state.topics if caller.may(Right.DESCRIBE_TOPIC, each.topic)]
+    return state

@@ -1,0 +1,252 @@
+"""AddPartitionsToTxn (24, v0-5), AddOffsetsToTxn (25, v0-4), EndTxn (26, v0-5): the course of a
+transaction.
+
+AddPartitionsToTxn: up to v3 from a producer for its transaction, from v4 on from brokers for many
+(KIP-890), which may only ask. EndTxn v5: the answer has the producer's next epoch. PRODUCER_FENCED
+is known since v2 of each, before it was INVALID_PRODUCER_EPOCH.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.add_offsets_to_txn import (
+    AddOffsetsToTxnRequest,
+    AddOffsetsToTxnResponse,
+)
+from minikafka.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnPartitionResult,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnResult,
+    AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnTransaction,
+)
+from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.dispatch.coordinator_responses import CombinedResponse, PendingResponse
+from minikafka.server.dispatch.handlers import handles
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
+
+_FENCED_SINCE = 2
+_BATCHED_SINCE = 4
+_ABORTABLE_SINCE = 5
+_EPOCH_FOR_EACH_SINCE = 5
+
+
+def known_error(context: RequestContext, error: KafkaError) -> int:
+    """The code of `error` as the client of this version knows it."""
+    if error.code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
+        return int(ErrorCode.INVALID_PRODUCER_EPOCH)
+    return int(error.code)
+
+
+# -- AddPartitionsToTxn ---------------------------------------------------------------------------
+
+
+def refuse_partitions(
+    context: RequestContext, request: AddPartitionsToTxnRequest, error: KafkaError
+) -> AddPartitionsToTxnResponse:
+    """The error at every partition, and that of all since v4."""
+    code = known_error(context, error)
+    if context.version >= _BATCHED_SINCE:
+        return AddPartitionsToTxnResponse(error_code=code)
+    topics = request.v3_and_below_topics
+    return AddPartitionsToTxnResponse(
+        results_by_topic_v3_and_below=_results(topics, lambda _: code)
+    )
+
+
+def _results(
+    topics: list[AddPartitionsToTxnTopic], code_of: Callable[[tuple[str, int]], int]
+) -> list[AddPartitionsToTxnTopicResult]:
+    return [
+        AddPartitionsToTxnTopicResult(
+            name=topic.name,
+            results_by_partition=[
+                AddPartitionsToTxnPartitionResult(
+                    partition_index=index, partition_error_code=code_of((topic.name, index))
+                )
+                for index in topic.partitions
+            ],
+        )
+        for topic in topics
+    ]
+
+
+@handles(
+    ApiKey.ADD_PARTITIONS_TO_TXN,
+    refusal=refuse_partitions,
+    checks=[Right.CLUSTER_ACTION, Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC],
+)
+def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRequest) -> None:
+    """Each transaction by itself; with one refused partition none of its others is added."""
+    if context.version >= _BATCHED_SINCE:
+        context.caller.require(Right.CLUSTER_ACTION)
+        transactions = request.transactions
+    else:
+        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.v3_and_below_transactional_id)
+        transactions = [
+            AddPartitionsToTxnTransaction(
+                transactional_id=request.v3_and_below_transactional_id,
+                producer_id=request.v3_and_below_producer_id,
+                producer_epoch=request.v3_and_below_producer_epoch,
+                topics=request.v3_and_below_topics,
+            )
+        ]
+
+    def combine(results: list[AddPartitionsToTxnResult]) -> AddPartitionsToTxnResponse:
+        if context.version >= _BATCHED_SINCE:
+            return AddPartitionsToTxnResponse(results_by_transaction=results)
+        (only,) = results
+        return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=only.topic_results)
+
+    whole = CombinedResponse(context, request, refuse_partitions, len(transactions), combine)
+    for index, transaction in enumerate(transactions):
+
+        def refuse(
+            error: KafkaError, transaction: AddPartitionsToTxnTransaction = transaction
+        ) -> AddPartitionsToTxnResult:
+            return _answer(transaction, lambda _: known_error(context, error))
+
+        _add(context, transaction, whole.part(index, refuse))
+
+
+def _answer(
+    transaction: AddPartitionsToTxnTransaction, code_of: Callable[[tuple[str, int]], int]
+) -> AddPartitionsToTxnResult:
+    return AddPartitionsToTxnResult(
+        transactional_id=transaction.transactional_id,
+        topic_results=_results(transaction.topics, code_of),
+    )
+
+
+def _refused_partitions(
+    context: RequestContext, transaction: AddPartitionsToTxnTransaction
+) -> dict[tuple[str, int], ErrorCode]:
+    """The denied and the unknown. A broker has checked its producers' rights itself."""
+    image = context.services.image
+    is_judged = context.version < _BATCHED_SINCE
+    refused = {}
+    for topic in transaction.topics:
+        is_denied = is_judged and (
+            topic.name in INTERNAL_TOPICS or context.caller.denial(Right.WRITE_TOPIC, topic.name)
+        )
+        for index in topic.partitions:
+            if is_denied:
+                refused[topic.name, index] = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            elif image.partition(topic.name, index) is None:
+                refused[topic.name, index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    return refused
+
+
+def _add(
+    context: RequestContext, transaction: AddPartitionsToTxnTransaction, waiter: Waiter
+) -> None:
+    refused = _refused_partitions(context, transaction)
+    if refused:
+        others = ErrorCode.OPERATION_NOT_ATTEMPTED
+        waiter.answer(_answer(transaction, lambda partition: int(refused.get(partition, others))))
+        return
+    partitions = frozenset(
+        (topic.name, i) for topic in transaction.topics for i in topic.partitions
+    )
+    transactional_id = transaction.transactional_id
+    producer = (transactional_id, transaction.producer_id, transaction.producer_epoch)
+    client_version = 2 if context.version >= _BATCHED_SINCE else 1
+
+    def add(shard: TransactionCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
+        shard.add_partitions(producer, partitions, client_version, decision, now)
+        decision.answer(waiter, _answer(transaction, lambda _: 0))
+
+    def verify(shard: TransactionCoordinatorShard) -> AddPartitionsToTxnResult:
+        missing = shard.verify_partitions(producer, partitions)
+        code = int(
+            ErrorCode.TRANSACTION_ABORTABLE
+            if context.version >= _ABORTABLE_SINCE
+            else ErrorCode.INVALID_TXN_STATE
+        )
+        return _answer(transaction, lambda partition: code if partition in missing else 0)
+
+    if transaction.verify_only:
+        context.services.transactions.read(transactional_id, waiter, verify)
+    else:
+        context.services.transactions.write(transactional_id, waiter, add)
+
+
+# -- AddOffsetsToTxn ------------------------------------------------------------------------------
+
+
+def refuse_offsets(
+    context: RequestContext, request: AddOffsetsToTxnRequest, error: KafkaError
+) -> AddOffsetsToTxnResponse:
+    """The error, as this version knows it."""
+    return AddOffsetsToTxnResponse(error_code=known_error(context, error))
+
+
+@handles(
+    ApiKey.ADD_OFFSETS_TO_TXN,
+    refusal=refuse_offsets,
+    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
+)
+def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest) -> None:
+    """The partition that has the group's offsets becomes part of the transaction."""
+    services = context.services
+    index = services.groups.partition_for(request.group_id)
+    if index is None:
+        services.auto_topic_creation.create_topics([CONSUMER_OFFSETS_TOPIC], context.client_id)
+        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    producer = (request.transactional_id, request.producer_id, request.producer_epoch)
+    partitions = frozenset([(CONSUMER_OFFSETS_TOPIC, index)])
+    pending = PendingResponse(context, request, refuse_offsets)
+
+    def add(shard: TransactionCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
+        shard.add_partitions(producer, partitions, 1, decision, now)
+        decision.answer(pending, AddOffsetsToTxnResponse())
+
+    services.transactions.write(request.transactional_id, pending, add)
+
+
+# -- EndTxn ---------------------------------------------------------------------------------------
+
+
+def refuse_end(
+    context: RequestContext, request: EndTxnRequest, error: KafkaError
+) -> EndTxnResponse:
+    """The error, as this version knows it."""
+    return EndTxnResponse(error_code=known_error(context, error))
+
+
+@handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Right.WRITE_TRANSACTIONAL_ID])
+def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
+    """Answered when the end is committed; the markers follow."""
+    client_version = 2 if context.version >= _EPOCH_FOR_EACH_SINCE else 1
+    pending = PendingResponse(context, request, refuse_end)
+    context.services.transactions.write(
+        request.transactional_id,
+        pending,
+        partial(_end, request, client_version, pending),
+    )
+
+
+def _end(
+    request: EndTxnRequest,
+    client_version: int,
+    pending: Any,
+    shard: TransactionCoordinatorShard,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    shard.end_transaction(request, client_version, pending, decision, now)

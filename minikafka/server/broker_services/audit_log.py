@@ -1,0 +1,54 @@
+"""The log's lines on who was refused what (Kafka's `kafka.authorizer.logger`)."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.security.authorizer.rights import Right
+
+logger = logging.getLogger("minikafka.authorizer")
+
+WINDOW_S: Final = 10.0
+MAX_LINES_PER_WINDOW: Final = 1000
+_MAX_NAME: Final = 255
+
+
+class AuditLog:
+    """Refused clients try again at once, so each refusal is told once in `WINDOW_S`."""
+
+    __slots__ = ("_clock", "_told", "_window_end")
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        """`clock` is in seconds."""
+        self._clock = clock
+        self._told: set[str] = set()
+        self._window_end = clock() + WINDOW_S
+
+    def denied(self, principal: str, host: str, right: Right, name: str) -> None:
+        """A request was refused, as a whole or in a part, for want of `right` on `name`."""
+        self._tell(
+            f"{principal!r} from {host} is denied {right.operation.name} on "
+            f"{right.resource_type.name} {name[:_MAX_NAME]!r}"
+        )
+
+    def too_early(self, principal: str) -> None:
+        """Voters that refuse each other in this way never elect a leader, so it says what helps."""
+        self._tell(
+            f"{principal!r} is refused until this controller has loaded the ACLs; the principals "
+            "of controllers must be in super.users"
+        )
+
+    def _tell(self, line: str) -> None:
+        now = self._clock()
+        if now >= self._window_end:
+            self._told, self._window_end = set(), now + WINDOW_S
+        if line in self._told or len(self._told) == MAX_LINES_PER_WINDOW:
+            return
+        self._told.add(line)
+        logger.info("%s", line)
+        if len(self._told) == MAX_LINES_PER_WINDOW:
+            logger.warning("further refusals are not logged for %.0f s", self._window_end - now)

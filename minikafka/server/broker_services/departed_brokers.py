@@ -1,0 +1,80 @@
+"""Brokers whose process has just ended stay in Metadata for about as long as with Kafka (ADR 10).
+
+A transactional producer of librdkafka (since 2.10) that sees its group coordinator disappear from
+Metadata before it has looked for the new one waits for the old one without end. Kafka leaves it
+seconds for that; here a broker is fenced within a fraction of one. Only the list of brokers is
+affected, and only in clusters that use transactions: leaders and coordinators move at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from minikafka.channel.errors import is_refusal
+from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
+
+if TYPE_CHECKING:
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import BrokerImage, MetadataImage
+    from minikafka.server.settings.broker import BrokerSettings
+
+_CONNECT_TIMEOUT_S = 1.0
+_HEARTBEATS_OF_A_SHUTDOWN = 2
+
+
+class DepartedBrokers:
+    """Contains the ids of fenced brokers that Metadata still lists."""
+
+    __slots__ = ("_grace_periods", "_scope", "_settings", "_unfenced")
+
+    def __init__(self, settings: BrokerSettings, image: MetadataImage, scope: Scope) -> None:
+        self._settings = settings
+        self._scope = scope
+        self._unfenced = _unfenced(image)
+        self._grace_periods: dict[int, asyncio.Task[None]] = {}
+
+    def __contains__(self, broker_id: object) -> bool:
+        return broker_id in self._grace_periods
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Follow a committed change of the metadata."""
+        if not delta.changed_brokers:
+            return
+        before, self._unfenced = self._unfenced, _unfenced(image)
+        if TRANSACTION_STATE_TOPIC not in image.topics:
+            return
+        for broker_id in sorted((before - self._unfenced) & image.brokers.keys()):
+            if broker_id in self._grace_periods:
+                self._grace_periods[broker_id].cancel()
+            self._grace_periods[broker_id] = self._scope.spawn(
+                self._keep_listed(image.brokers[broker_id]), f"list departed broker {broker_id}"
+            )
+
+    async def _keep_listed(self, broker: BrokerImage) -> None:
+        settings = self._settings
+        if broker.in_controlled_shutdown:
+            shutdown_ms = _HEARTBEATS_OF_A_SHUTDOWN * settings.broker_heartbeat_interval_ms
+            await asyncio.sleep(shutdown_ms / 1000)
+        elif await self._refuses_connections(broker):
+            await asyncio.sleep(settings.broker_session_timeout_ms / 1000)
+        del self._grace_periods[broker.broker_id]
+
+    async def _refuses_connections(self, broker: BrokerImage) -> bool:
+        """False for a stalled or unreachable broker: it was listed until its session expired."""
+        endpoint = broker.endpoint(self._settings.inter_broker_listener_name)
+        if endpoint is None:
+            return False
+        connect = asyncio.get_running_loop().create_connection
+        try:
+            async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+                transport, _ = await connect(asyncio.Protocol, endpoint.host, endpoint.port)
+        except OSError as error:  # a TimeoutError is one
+            return is_refusal(error)
+        transport.abort()
+        return False
+
+
+def _unfenced(image: MetadataImage) -> set[int]:
+    return {broker_id for broker_id, broker in image.brokers.items() if not broker.fenced}

@@ -1,0 +1,165 @@
+"""What handlers may reach: the parts of this node, each made and owned by its module."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from minikafka.server.broker_services.audit_log import AuditLog
+from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
+from minikafka.server.broker_services.broker_channels import BrokerChannels
+from minikafka.server.broker_services.departed_brokers import DepartedBrokers
+from minikafka.server.broker_services.producer_ids import ProducerIdManager
+from minikafka.server.broker_services.transactions.managers import TransactionManagers
+from minikafka.server.coordinators.group_service import group_coordinators
+from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+from minikafka.server.coordinators.share_service import ShareCoordinators
+from minikafka.server.replication.appending import RecordAppender
+from minikafka.server.replication.reading import PartitionReader
+from minikafka.server.replication.transaction_verification import TransactionVerification
+from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
+
+if TYPE_CHECKING:
+    from minikafka.runtime.clock import AgeClock, WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.broker_services.controller import Controller
+    from minikafka.server.broker_services.share.group_states import GroupStates
+    from minikafka.server.broker_services.share.managers import ShareManagers
+    from minikafka.server.metadata.image import MetadataImage, TopicImage
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.replication.fetch_session import FetchSessionCache
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.security.node import NodeSecurity
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class NodeServices:
+    """What the handlers of every listener may reach, the controller's among them."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        security: NodeSecurity,
+        cluster_id: str,
+        image: MetadataImage,
+        controller: Controller,
+        wall_clock: WallClock,
+        age_clock: AgeClock,
+        random: random.Random,
+        scope: Scope,
+        loop: asyncio.AbstractEventLoop,
+    ) -> None:
+        self.settings = settings
+        self.security = security
+        self.cluster_id = cluster_id
+        self.image = image
+        self.controller = controller
+        self.wall_clock = wall_clock
+        self.age_clock = age_clock
+        self.random = random
+        self.scope = scope
+        self.loop = loop
+        self.authorizer: StandardAuthorizer | None = None
+        if settings.authorizer_class_name:
+            self.authorizer = StandardAuthorizer(
+                settings, image, is_loaded=self.has_caught_up, audit=AuditLog(loop.time)
+            )
+
+    def has_caught_up(self) -> bool:
+        """Whether `image` has all from before this start. A broker gets its services only then."""
+        return True
+
+    @property
+    def node_id(self) -> int:
+        """This node's id."""
+        return self.settings.node_id
+
+
+class ControllerServices(NodeServices):
+    """What the handlers of the controller's listener may reach.
+
+    Its `controller` only decides in this process: who is not the active controller says so.
+    """
+
+    def __init__(self, quorum: RaftManager, **of_node: Any) -> None:
+        """`of_node`: what `NodeServices` takes."""
+        super().__init__(**of_node)
+        self.quorum = quorum
+
+    def has_caught_up(self) -> bool:
+        """The controllers' listener is open from the start: the quorum needs it."""
+        return self.quorum.has_caught_up()
+
+
+class BrokerServices(NodeServices):
+    """What the handlers of the clients' listeners may reach; one per broker."""
+
+    def __init__(
+        self,
+        *,
+        replicas: ReplicaManager,
+        fetch_sessions: FetchSessionCache,
+        purgatory: Purgatory,
+        **of_node: Any,
+    ) -> None:
+        """`of_node`: what `NodeServices` takes."""
+        super().__init__(**of_node)
+        self.replicas = replicas
+        self.fetch_sessions = fetch_sessions
+        self.purgatory = purgatory
+        self.reader = PartitionReader(replicas, self.image, self.settings)
+        self.appender = RecordAppender(
+            replicas=replicas, purgatory=purgatory, image=self.image, wall_clock=self.wall_clock
+        )
+        self.encoded_topics: dict[object, dict[str, tuple[TopicImage, bytes]]] = {}
+        self.producer_ids = ProducerIdManager(self.node_id, self.image, self.controller, self.scope)
+        self.auto_topic_creation = AutoTopicCreationManager(
+            self.settings, self.controller, self.scope
+        )
+        self.departed_brokers = DepartedBrokers(self.settings, self.image, self.scope)
+        parts = self._parts = BrokerParts(
+            image=self.image,
+            replicas=replicas,
+            appender=self.appender,
+            purgatory=purgatory,
+            loop=self.loop,
+            wall_clock=self.wall_clock,
+            age_clock=self.age_clock,
+        )
+        self.channels = BrokerChannels(
+            self.settings, self.image, self.security.to_brokers, self.scope
+        )
+        self.share_coordinators = ShareCoordinators(self.settings, parts)
+        self.groups = group_coordinators(self.settings, self.random, parts)
+        self.transaction_managers = TransactionManagers(
+            self.settings, parts, self.producer_ids, self.channels
+        )
+        self.transactions = self.transaction_managers.coordinators
+        self.transaction_verification = TransactionVerification(
+            replicas, self.wall_clock, self.transaction_managers.verifier
+        )
+
+    @cached_property
+    def share_group_states(self) -> GroupStates:
+        """The group coordinators' way to the share coordinators; loaded as late as `share`."""
+        from minikafka.server.broker_services.share.group_states import GroupStates
+
+        return GroupStates(self.groups, self.share.persister, self.image, self.scope)
+
+    @cached_property
+    def share(self) -> ShareManagers:
+        """What serves share groups; a broker that has none never loads it (ADR 16)."""
+        from minikafka.server.broker_services.share.managers import ShareManagers
+
+        return ShareManagers(
+            self.settings,
+            self._parts,
+            self.share_coordinators,
+            self.channels,
+            self.auto_topic_creation,
+            self.random,
+        )

@@ -1,0 +1,261 @@
+"""Makes and deletes the states of share groups, on behalf of their group coordinator.
+
+A change is announced in `__consumer_offsets`, carried out by the `Persister`, and confirmed; see
+`coordinators/group/share/partition_states.py`. The changes of one group take turns (ADR 38).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+from weakref import WeakValueDictionary
+
+from minikafka.protocol.errors import KafkaError, error_code
+from minikafka.server.coordinators.group.offsets.expiry import delete_group
+from minikafka.server.coordinators.group.share import partition_states
+from minikafka.server.coordinators.group.share.group import ShareGroup
+from minikafka.server.coordinators.share.state import SharePartitionKey
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.broker_services.share.persister import Persister
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.server.coordinators.group.state import GroupsState
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.metadata.image import MetadataImage
+
+T = TypeVar("T")
+Failures = dict[SharePartitionKey, KafkaError]
+
+logger = logging.getLogger("minikafka.coordinators")
+
+_PAUSE_AFTER_FAILURE_S: Final = 1.0
+
+
+class GroupStates:
+    """Owns the turns of the groups whose states are being changed.
+
+    Its coroutines raise the KafkaError of the group coordinator: 14, 15, 16, 68, 69.
+    """
+
+    def __init__(
+        self,
+        groups: CoordinatorRuntime[GroupCoordinatorShard],
+        persister: Persister,
+        image: MetadataImage,
+        scope: Scope,
+    ) -> None:
+        self._groups = groups
+        self._persister = persister
+        self._image = image
+        self._scope = scope
+        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._initializing: set[str] = set()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a change is under way."""
+        return bool(self._initializing) or any(turn.locked() for turn in self._turns.values())
+
+    def initialize_soon(self, group_id: str) -> None:
+        """Make the states that a group waits for. Each heartbeat asks for it until they are there,
+        and so repeats what has failed, or what an earlier coordinator has left undone."""
+        if group_id not in self._initializing:
+            self._initializing.add(group_id)
+            self._scope.spawn(self._initialize(group_id), "initialize a share group")
+
+    async def _initialize(self, group_id: str) -> None:
+        try:
+            async with self._turn(group_id):
+                awaited = await self._decide(
+                    group_id,
+                    lambda state, _: partition_states.awaited(state.require(ShareGroup, group_id)),
+                )
+                offsets = _by_key(group_id, awaited.start_offsets)
+                failures = await self._make_missing(awaited.state_epoch, offsets)
+                # All of a topic or none: else the rest would count as added to it later.
+                failed = {key.topic_id for key in failures}
+                await self._confirm(
+                    group_id, [key for key in offsets if key.topic_id not in failed]
+                )
+            _raise_first(failures)
+        except KafkaError as error:
+            logger.warning("share group %s: its partitions are not ready yet: %s", group_id, error)
+            await asyncio.sleep(_PAUSE_AFTER_FAILURE_S)
+        finally:
+            self._initializing.discard(group_id)
+
+    async def initialized(self, group_id: str) -> Mapping[UUID, frozenset[int]]:
+        """The partitions that have a state, by topic id; none if it is no share group."""
+        group = await self._decide(group_id, lambda state, _: state.find(ShareGroup, group_id))
+        return {} if group is None else group.partitions.initialized
+
+    async def summaries(self, keys: Iterable[SharePartitionKey]) -> dict[SharePartitionKey, Any]:
+        """What ReadShareGroupStateSummary says of each."""
+        return await _results({key: partial(self._persister.read_summary, key) for key in keys})
+
+    async def alter(
+        self, group_id: str, start_offsets: Mapping[UUID, Mapping[int, int]]
+    ) -> Failures:
+        """Have an empty group begin anew in these partitions, at these offsets."""
+        names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
+        offsets = _by_key(group_id, start_offsets)
+        by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
+        async with self._turn(group_id):
+            awaited = await self._decide(
+                group_id,
+                lambda state, decision: partition_states.announce_alteration(
+                    state, group_id, names, decision, by_config=by_config
+                ),
+            )
+            # The topics' other partitions get a state too: they are not ones that are added later.
+            others = {
+                key: offset
+                for key, offset in _by_key(group_id, awaited.start_offsets).items()
+                if key.topic_id in start_offsets and key not in offsets
+            }
+            _raise_first(await self._make_missing(awaited.state_epoch, others))
+            failures = await self._make(awaited.state_epoch, offsets)
+            await self._confirm(group_id, [key for key in offsets if key not in failures])
+        return failures
+
+    async def delete_topics(
+        self, group_id: str, topic_ids: Collection[UUID]
+    ) -> dict[UUID, KafkaError | None]:
+        """Delete an empty group's states of these topics; the outcome for those that had any."""
+        async with self._turn(group_id):
+            outcomes = await self._delete(group_id, topic_ids)
+            if done := {topic_id for topic_id, error in outcomes.items() if error is None}:
+                await self._decide(
+                    group_id,
+                    lambda state, decision: partition_states.confirm_deletion(
+                        state, group_id, done, decision
+                    ),
+                )
+        return outcomes
+
+    async def delete_group(self, group_id: str) -> None:
+        """Delete an empty group, after its states; it stays if one of those does."""
+        async with self._turn(group_id):
+            _raise_first(await self._delete(group_id, None))
+            await self._decide(
+                group_id, lambda state, decision: delete_group(state, group_id, decision)
+            )
+
+    def _turn(self, group_id: str) -> asyncio.Lock:
+        return self._turns.setdefault(group_id, asyncio.Lock())
+
+    async def _make_missing(self, epoch: int, offsets: Mapping[SharePartitionKey, int]) -> Failures:
+        """A state that is there stays: it was made by an attempt whose end was not written down,
+        perhaps with an operator's offset, and to make it anew could skip records."""
+        summaries = await self.summaries(offsets)
+        failures = _failures(summaries)
+        missing = {
+            key: offset
+            for key, offset in offsets.items()
+            if key not in failures and summaries[key].state_epoch <= 0
+        }
+        return failures | await self._make(epoch, missing)
+
+    async def _make(self, epoch: int, offsets: Mapping[SharePartitionKey, int]) -> Failures:
+        initialize = self._persister.initialize
+        calls = {key: partial(initialize, key, epoch, offset) for key, offset in offsets.items()}
+        return _failures(await _results(calls))
+
+    async def _confirm(self, group_id: str, keys: Iterable[SharePartitionKey]) -> None:
+        done: dict[UUID, list[int]] = {}
+        for key in keys:
+            done.setdefault(key.topic_id, []).append(key.partition)
+        if done:
+            await self._decide(
+                group_id,
+                lambda state, decision: partition_states.confirm_initialization(
+                    state, group_id, done, decision
+                ),
+            )
+
+    async def _delete(
+        self, group_id: str, topic_ids: Collection[UUID] | None
+    ) -> dict[UUID, KafkaError | None]:
+        going = await self._decide(
+            group_id,
+            lambda state, decision: partition_states.announce_deletion(
+                state, group_id, topic_ids, decision
+            ),
+        )
+        topics = self._image.topics_by_id
+        keys = [
+            SharePartitionKey(group_id, topic_id, index)
+            for topic_id in going
+            if topic_id in topics
+            for index in topics[topic_id].partitions
+        ]
+        results = await _results({key: partial(self._persister.delete, key) for key in keys})
+        errors = {key.topic_id: error for key, error in _failures(results).items()}
+        # The states of a topic that is gone meanwhile go by themselves.
+        return {each: errors.get(each) if each in topics else None for each in going}
+
+    async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
+        """What `operation` returns, once its records are committed."""
+        outcome = _Outcome()
+
+        def decide(shard: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
+            decision.answer(outcome, operation(shard.state, decision))
+
+        self._groups.write(group_id, outcome, decide)
+        result: T = await outcome.result()
+        return result
+
+
+class _Outcome:
+    """A waiter that can be awaited, and answered when nobody waits any more."""
+
+    def __init__(self) -> None:
+        self._answers: asyncio.Queue[Any] = asyncio.Queue()
+        self.answer = self.fail = self._answers.put_nowait
+
+    async def result(self) -> Any:
+        answer = await self._answers.get()
+        if isinstance(answer, KafkaError):
+            raise answer
+        return answer
+
+
+async def _results(
+    calls: Mapping[SharePartitionKey, Callable[[Callable[[Any], None]], None]],
+) -> dict[SharePartitionKey, Any]:
+    """Make calls of the persister, all at once."""
+    outcomes = {key: _Outcome() for key in calls}
+    for key, call in calls.items():
+        call(outcomes[key].answer)
+    return {key: await outcome.result() for key, outcome in outcomes.items()}
+
+
+def _by_key(
+    group_id: str, offsets: Mapping[UUID, Mapping[int, int]]
+) -> dict[SharePartitionKey, int]:
+    return {
+        SharePartitionKey(group_id, topic_id, index): offset
+        for topic_id, by_index in offsets.items()
+        for index, offset in by_index.items()
+    }
+
+
+def _failures(results: Mapping[SharePartitionKey, Any]) -> Failures:
+    return {
+        key: KafkaError(error_code(result.error_code), result.error_message or "")
+        for key, result in results.items()
+        if result.error_code
+    }
+
+
+def _raise_first(errors: Mapping[Any, KafkaError | None]) -> None:
+    for error in errors.values():
+        if error is not None:
+            raise error

@@ -1,0 +1,379 @@
+"""The host of one share partition at its leader: loads it, stores its changes, ends its locks.
+
+It has one request at a time with the share coordinator. So writes arrive in their order, and what
+changes during one goes into the next. A write that fails is repeated, not taken back (ADR 36).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.messages import write_share_group_state as write
+from minikafka.server.broker_services.share.persister import COORDINATOR_AWAY
+from minikafka.server.coordinators.share.state import UNKNOWN, state_batches
+from minikafka.server.replication.share.share_partition import SharePartition
+from minikafka.server.settings.resources import offset_reset_duration_ms
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Sequence
+
+    from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
+    from minikafka.server.broker_services.share.persister import Persister
+    from minikafka.server.coordinators.share.state import SharePartitionKey
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.replication.share.acknowledgements import AcknowledgementBatch
+    from minikafka.server.replication.share.in_flight import RecordRange
+    from minikafka.server.replication.share.sessions import ShareSession, TopicIdPartition
+    from minikafka.server.replication.share.share_partition import StateUpdate
+    from minikafka.server.settings.group_configs import DeliveryConfig, GroupConfigs
+
+logger = logging.getLogger("minikafka.share")
+
+OnWritten = Callable[[KafkaError | None], None]
+
+_LOCK_ENDED: Final = "share group %s: %s, %s: the lock of delivery %d has ended"
+_GIVEN_UP: Final = (
+    "share group %s: %s, %s: given up after %d deliveries (share.delivery.count.limit)"
+)
+_SKIPS: Final = (
+    "share group %s: %s begins at offset %d; records skipped: %d (share.auto.offset.reset)"
+)
+_RETRY_S: Final = 0.5
+_VERIFY_AFTER_S: Final = 5.0
+_FENCED: Final = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
+_NOT_INITIALIZED: Final = (ErrorCode.INVALID_REQUEST, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+_OUTDATED: Final = (*_FENCED, *_NOT_INITIALIZED)
+
+
+class LeaderParts(NamedTuple):
+    """What of a broker its share partitions work with; `led` has those that are open.
+
+    Locks go by the `age_clock`, which the test kit moves.
+    """
+
+    replicas: ReplicaManager
+    purgatory: Purgatory
+    persister: Persister
+    configs: GroupConfigs
+    loop: asyncio.AbstractEventLoop
+    age_clock: AgeClock
+    wall_clock: WallClock
+    led: dict[SharePartitionKey, LedSharePartition]
+
+
+class LedSharePartition:
+    """Owns `state`, None until it is loaded. `watchers` are the sessions that name it.
+
+    It closes when nobody needs it, or with the `error` that ends its fetches. It `is_busy`
+    while it has something to do with the share coordinator.
+    """
+
+    waiting: Final = None
+    """To the purgatory it is a watcher of its replica, which wakes its own watchers."""
+
+    def __init__(self, key: SharePartitionKey, replica: Partition, parts: LeaderParts) -> None:
+        self.key = key
+        self.replica = replica
+        self.state: SharePartition | None = None
+        self.error: KafkaError | None = None
+        self.watchers: dict[ShareSession, TopicIdPartition] = {}
+        self._parts = parts
+        self._leader_epoch = self._state_epoch = UNKNOWN
+        self._seen_leader_epoch = replica.leader_epoch
+        self._end_at_first_fetch: int | None = None
+        self.is_busy = self._is_failing = self._must_verify = False
+        self._verified_at = 0.0
+        self._unwritten: list[OnWritten] = []
+        self._lock_timer: AgeTimer | None = None
+        parts.led[key] = self
+        replica.watchers[self] = None
+
+    # -- sessions ---------------------------------------------------------------------------------
+
+    def watch(self, session: ShareSession, place: TopicIdPartition) -> None:
+        """A session names it; perhaps the first since the group's offsets were altered."""
+        self.watchers[session] = place
+        self._must_verify = self.state is not None
+
+    def unwatch(self, session: ShareSession, *, release: bool) -> None:
+        """A session names it no more; with `release` its member's records are free."""
+        del self.watchers[session]
+        if release and self.state is not None:
+            self.state.release_member(session.member_id, self._config())
+            self._store_releases()
+        self._proceed()
+
+    def changed(self, _: None) -> None:
+        """The replica has new records, another start or another role."""
+        if self.replica.is_leader:
+            self._wake()
+        else:
+            self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+
+    def prepare(self) -> SharePartition | None:
+        """The state, if records may be acquired now; else its watchers are woken when they may.
+
+        Raises its `error`.
+        """
+        state = self.state
+        if state is None:
+            if self._end_at_first_fetch is None:
+                self._end_at_first_fetch = self.replica.high_watermark
+        else:
+            state.follow_log_start(self.replica.log.log_start_offset)
+            if not self.is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
+                self._must_verify = True
+            if self._seen_leader_epoch != self.replica.leader_epoch:
+                # Another may have led meanwhile, in metadata that came all at once.
+                self._seen_leader_epoch, self._must_verify = self.replica.leader_epoch, True
+        self._proceed()
+        if self.error is not None:
+            raise self.error
+        state = self.state
+        if state is None or state.written_start_offset == UNKNOWN:
+            return None
+        return None if self._must_verify or self._is_failing else state
+
+    def acquired(self, session: ShareSession, has_records: bool, config: DeliveryConfig) -> None:
+        """A fetch has been at the state; without records, it has archived some."""
+        if has_records:
+            self._watch_locks(self._parts.age_clock.now_ms() + config.record_lock_duration_ms)
+            # The purgatory tries the last watcher first.
+            self.watchers = {session: self.watchers[session]} | self.watchers
+        else:
+            self._parts.loop.call_soon(self._wake)  # when that fetch waits
+        self._proceed()
+
+    def acknowledge(
+        self, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnWritten
+    ) -> None:
+        """Apply them, and call `done` when all is written, or with the reason why it is not.
+
+        Raises KafkaError 42, 121, and then does not call it.
+        """
+        state = self.state
+        if state is None:
+            raise KafkaError(ErrorCode.INVALID_RECORD_STATE, "No record is in flight.")
+        config, now_ms = self._config(), self._parts.age_clock.now_ms()
+        state.follow_log_start(self.replica.log.log_start_offset)
+        state.acknowledge(member_id, batches, config, now_ms)
+        self._watch_locks(now_ms + config.record_lock_duration_ms)
+        if state.is_written:
+            done(None)
+            return
+        self._unwritten.append(done)
+        self._wake()
+        self._proceed()
+
+    def _config(self) -> DeliveryConfig:
+        return self._parts.configs.delivery(self.key.group_id)
+
+    def _wake(self) -> None:
+        self._parts.purgatory.wake(self.watchers)
+
+    # -- locks ------------------------------------------------------------------------------------
+
+    def _watch_locks(self, ends_ms: int) -> None:
+        """One timer, for the earliest end."""
+        timer, clock = self._lock_timer, self._parts.age_clock
+        if timer is None or ends_ms < timer.due_ms:
+            if timer is not None:
+                timer.cancel()
+            self._lock_timer = clock.call_later(ends_ms - clock.now_ms(), self._expire_locks)
+
+    def _expire_locks(self) -> None:
+        self._lock_timer = None
+        if (state := self.state) is not None:
+            # A loop may fire a timer up to a millisecond early.
+            for each in state.expire_locks(self._config(), self._parts.age_clock.now_ms() + 1):
+                logger.info(_LOCK_ENDED, *self._names, *_described(each))
+            if held := state.held():
+                self._watch_locks(min(each.delivery.lock_ends_ms for each in held))
+            self._store_releases()
+            self._proceed()
+
+    def _store_releases(self) -> None:
+        """Their member may be long gone, and its group made anew with a lower state epoch."""
+        if self.state is not None and not self.state.is_written:
+            self._must_verify = True
+
+    # -- the share coordinator --------------------------------------------------------------------
+
+    def _proceed(self) -> None:
+        """Send the request that is due; without any, close if nobody needs it."""
+        while self.state is not None and self.state.given_up:
+            logger.warning(_GIVEN_UP, *self._names, *_described(self.state.given_up.pop(0)))
+        if self.is_busy or self.error is not None:
+            return
+        state, persister = self.state, self._parts.persister
+        self.is_busy = True
+        if state is None and self._end_at_first_fetch is not None and self.watchers:
+            self._leader_epoch = self.replica.leader_epoch
+            persister.read(self.key, self._leader_epoch, partial(self._answered, self._loaded))
+        elif state is not None and self._must_verify:
+            persister.read_summary(self.key, partial(self._answered, self._verified, state))
+        elif state is not None and not state.is_written:
+            update = state.unwritten()
+            done = partial(self._answered, self._written, state, update, len(self._unwritten))
+            persister.write(self.key, self._request(update), done)
+        else:
+            self.is_busy = False
+            if not self.watchers and (state is None or not state.held()):
+                self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+
+    def _request(self, update: StateUpdate) -> write.PartitionData:
+        return write.PartitionData(
+            partition=self.key.partition,
+            state_epoch=self._state_epoch,
+            leader_epoch=self._leader_epoch,
+            start_offset=update.start_offset,
+            delivery_complete_count=update.delivery_complete_count,
+            state_batches=[
+                write.StateBatch(
+                    first_offset=first, last_offset=last, delivery_state=state, delivery_count=count
+                )
+                for first, last, state, count in update.batches
+            ],
+        )
+
+    def _answered(self, take: Callable[..., None], *arguments: Any) -> None:
+        """Call `take` with `arguments`, whose last is the result, unless that is an error."""
+        if self.error is not None:
+            return
+        code = arguments[-1].error_code
+        # To close would forget locks, and changes that are not stored.
+        if code in COORDINATOR_AWAY or (code and self.state is not None and code not in _OUTDATED):
+            if not self._is_failing:
+                text = "share group %s waits for the share coordinator of %s: %s"
+                logger.warning(text, *self._names, error_code(code).name)
+            self._is_failing = True
+            self._parts.loop.call_later(_RETRY_S, self._retry)
+            self._tell_unwritten(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+            return
+        was_held_up, self._is_failing = self._is_failing, False
+        if code:
+            self._refused(error_code(code))
+        else:
+            self._verified_at = self._parts.loop.time()
+            take(*arguments)
+        if was_held_up:
+            self._wake()
+        self._retry()
+
+    def _retry(self) -> None:
+        self.is_busy = False
+        self._proceed()
+
+    def _loaded(self, result: Any) -> None:
+        self._state_epoch = result.state_epoch
+        start_offset = result.start_offset
+        if start_offset < 0:
+            try:
+                start_offset = self._start_by_setting()
+            except OSError as error:
+                self.close(KafkaError(ErrorCode.KAFKA_STORAGE_ERROR))
+                self._parts.replicas.storage_failed(self.replica, error)
+                return
+            if (skipped := start_offset - self.replica.log.log_start_offset) > 0:
+                logger.info(_SKIPS, *self._names, start_offset, skipped)
+        self.state = SharePartition(
+            start_offset, result.start_offset, state_batches(result.state_batches)
+        )
+        self.state.follow_log_start(self.replica.log.log_start_offset)
+        self._end_at_first_fetch = None
+        self._wake()
+
+    def _start_by_setting(self) -> int:
+        """By `share.auto.offset.reset`. It is written before any record goes out, for a later
+        leader would find another end."""
+        reset, log = self._config().auto_offset_reset, self.replica.log
+        if reset == "earliest":
+            return log.log_start_offset
+        end_offset = self._end_at_first_fetch
+        assert end_offset is not None, "only a fetch has it loaded"
+        if reset == "latest":
+            return end_offset
+        since_ms = max(0, self._parts.wall_clock.now_ms() - offset_reset_duration_ms(reset))
+        found = log.reader.lookup_timestamp(since_ms, end_offset)
+        return end_offset if found is None else found.offset
+
+    def _verified(self, state: SharePartition, summary: Any) -> None:
+        """Nobody tells a leader that a group's offsets were altered or deleted: it has to look."""
+        self._must_verify = False
+        if (
+            summary.state_epoch != self._state_epoch
+            or summary.leader_epoch > self._leader_epoch
+            # A write without an answer may have been stored.
+            or not state.written_start_offset
+            <= summary.start_offset
+            <= state.in_flight.start_offset
+        ):
+            self._unload()
+        self._wake()
+
+    def _written(self, state: SharePartition, update: StateUpdate, count: int, _: Any) -> None:
+        if state.written_start_offset == UNKNOWN:
+            self._wake()
+        state.written(update)
+        self._tell_unwritten(None, None if state.is_written else count)
+
+    def _refused(self, code: ErrorCode) -> None:
+        if self.state is not None:
+            self._unload()
+        elif code in _FENCED:
+            self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
+        elif code in _NOT_INITIALIZED:
+            text = "The share group has not been assigned this partition."
+            self.close(KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text))
+        else:
+            logger.error("share group %s: the state of %s is refused: %s", *self._names, code.name)
+            self.close(KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
+
+    def _tell_unwritten(self, error: KafkaError | None, count: int | None = None) -> None:
+        told = self._unwritten[:count]
+        del self._unwritten[:count]
+        for done in told:
+            done(error)
+
+    @property
+    def _names(self) -> tuple[str, str]:
+        return self.key.group_id, self.replica.name
+
+    # -- the end ----------------------------------------------------------------------------------
+
+    def _unload(self, error: KafkaError | None = None) -> None:
+        """What is known here is out of date: the next fetch has it read anew."""
+        self.state, self._must_verify = None, False
+        if self._lock_timer is not None:
+            self._lock_timer.cancel()
+            self._lock_timer = None
+        self._wake()
+        if self._unwritten:
+            told, self._unwritten = self._unwritten, []
+            for done in told:  # Later: they go on to fetch, and the metadata may be half applied.
+                self._parts.loop.call_soon(
+                    done, error or KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                )
+
+    def close(self, error: KafkaError) -> None:
+        """End its fetches with `error`, and forget all that is not stored."""
+        if self.error is None:
+            self.error = error
+            del self._parts.led[self.key]
+            # Later: the purgatory may be going through them.
+            self._parts.loop.call_soon(self.replica.watchers.pop, self, None)
+            self._unload(error)
+
+
+def _described(records: RecordRange) -> tuple[str, int]:
+    """Their offsets and delivery count, for the log."""
+    first, last, delivery = records
+    offsets = f"offset {first}" if first == last else f"offsets {first} to {last}"
+    return offsets, delivery.delivery_count

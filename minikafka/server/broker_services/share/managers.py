@@ -1,0 +1,49 @@
+"""The parts of a broker that serve share groups; imported when the first is asked for."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from minikafka.server.broker_services.share.led_partition import LeaderParts
+from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
+from minikafka.server.broker_services.share.persister import Persister
+from minikafka.server.settings.group_configs import GroupConfigs
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
+    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.server.coordinators.share_service import ShareCoordinators
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class ShareManagers:
+    """Owns the `persister`, and the share sessions and share `partitions` of the leader."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        broker: BrokerParts,
+        coordinators: ShareCoordinators,
+        channels: BrokerChannels,
+        auto_creation: AutoTopicCreationManager,
+        random: Random,
+    ) -> None:
+        self.persister = Persister(broker, coordinators, channels, auto_creation, random)
+        parts = LeaderParts(
+            replicas=cast("ReplicaManager", broker.replicas),
+            purgatory=cast("Purgatory", broker.purgatory),
+            persister=self.persister,
+            configs=GroupConfigs(settings, broker.image),
+            loop=broker.loop,
+            age_clock=broker.age_clock,
+            wall_clock=broker.wall_clock,
+            led={},
+        )
+        self.partitions = SharePartitionManager(
+            parts, broker.image, settings.group_share_max_share_sessions
+        )

@@ -1,0 +1,188 @@
+"""A broker's way to the share coordinators, be they its own, another node's or Apache Kafka's.
+
+It finds the coordinator in the metadata, has `__share_group_state` created if need be, sends what
+one group wants of one broker in one request, and asks again while the coordinator is on the move.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.channel.backoff import Backoff
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.apis import ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages import delete_share_group_state as delete
+from minikafka.protocol.messages import initialize_share_group_state as initialize
+from minikafka.protocol.messages import read_share_group_state as read
+from minikafka.protocol.messages import read_share_group_state_summary as summary
+from minikafka.protocol.messages import write_share_group_state as write
+from minikafka.server.broker_services.broker_channels import BatchedRequests
+from minikafka.server.broker_services.share.state_apis import STATE_APIS
+from minikafka.server.metadata.image import NO_LEADER
+
+if TYPE_CHECKING:
+    from random import Random
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.broker_services.auto_creation import AutoTopicCreationManager
+    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.server.coordinators.share.state import SharePartitionKey
+    from minikafka.server.coordinators.share_service import ShareCoordinators
+
+COORDINATOR_AWAY: Final = (
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_COORDINATOR,
+)
+_RETRY_FOR_S: Final = 10.0
+_BACKOFF_MS: Final = (10, 500)
+
+
+@dataclass(slots=True)
+class _Call:
+    api_key: ApiKey
+    key: SharePartitionKey
+    data: Any
+    done: Callable[[Any], None]
+    give_up_at: float
+    backoff: Backoff | None = None
+
+
+class Persister:
+    """Each method calls `done` exactly once, perhaps before it returns, with the result of that
+    partition. Its error code is one of `COORDINATOR_AWAY` if none has answered for ten seconds.
+    """
+
+    def __init__(
+        self,
+        broker: BrokerParts,
+        coordinators: ShareCoordinators,
+        channels: BrokerChannels,
+        auto_creation: AutoTopicCreationManager,
+        random: Random,
+    ) -> None:
+        self._image = broker.image
+        self._loop = broker.loop
+        self._coordinators = coordinators
+        self._auto_creation = auto_creation
+        self._random = random
+        self._requests: BatchedRequests[_Call] = BatchedRequests(
+            channels,
+            attrgetter("key"),
+            _request,
+            self._take_response,
+            kind_of=attrgetter("api_key", "key.group_id"),
+        )
+
+    def initialize(
+        self,
+        key: SharePartitionKey,
+        state_epoch: int,
+        start_offset: int,
+        done: Callable[[initialize.PartitionResult], None],
+    ) -> None:
+        """Begin a state anew; at -1, `share.auto.offset.reset` will say where."""
+        data = initialize.PartitionData(
+            partition=key.partition, state_epoch=state_epoch, start_offset=start_offset
+        )
+        self._call(ApiKey.INITIALIZE_SHARE_GROUP_STATE, key, data, done)
+
+    def read(
+        self,
+        key: SharePartitionKey,
+        leader_epoch: int,
+        done: Callable[[read.PartitionResult], None],
+    ) -> None:
+        """Read a state as the leader of this epoch, which fences those before."""
+        data = read.PartitionData(partition=key.partition, leader_epoch=leader_epoch)
+        self._call(ApiKey.READ_SHARE_GROUP_STATE, key, data, done)
+
+    def write(
+        self,
+        key: SharePartitionKey,
+        data: write.PartitionData,
+        done: Callable[[write.PartitionResult], None],
+    ) -> None:
+        """Have a leader's changes merged into a state."""
+        self._call(ApiKey.WRITE_SHARE_GROUP_STATE, key, data, done)
+
+    def read_summary(
+        self, key: SharePartitionKey, done: Callable[[summary.PartitionResult], None]
+    ) -> None:
+        """Read the epochs, the start offset and the count of finished records."""
+        data = summary.PartitionData(partition=key.partition)
+        self._call(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, key, data, done)
+
+    def delete(
+        self, key: SharePartitionKey, done: Callable[[delete.PartitionResult], None]
+    ) -> None:
+        """Remove a state."""
+        data = delete.PartitionData(partition=key.partition)
+        self._call(ApiKey.DELETE_SHARE_GROUP_STATE, key, data, done)
+
+    def _call(
+        self, api_key: ApiKey, key: SharePartitionKey, data: Any, done: Callable[[Any], None]
+    ) -> None:
+        self._send(_Call(api_key, key, data, done, self._loop.time() + _RETRY_FOR_S))
+
+    def _send(self, call: _Call) -> None:
+        if not self._coordinators.is_open:  # The broker stops.
+            self._take_result(call, None)
+            return
+        topic = self._coordinators.topic
+        index = self._coordinators.partition_for(call.key.coordinator_key)
+        if index is None:
+            self._auto_creation.create_topics([topic], "share-persister")
+        leader = NO_LEADER if index is None else self._image.topics[topic].partitions[index].leader
+        if leader == NO_LEADER:
+            self._take_result(call, None)
+        else:
+            self._requests.add(leader, call)
+
+    def _take_response(self, broker_id: int, calls: list[_Call], response: Any) -> None:
+        results = {
+            (topic.topic_id, result.partition): result
+            for topic in ([] if isinstance(response, ChannelError) else response.results)
+            for result in topic.partitions
+        }
+        for call in calls:
+            self._take_result(call, results.get((call.key.topic_id, call.key.partition)))
+
+    def _take_result(self, call: _Call, result: Any) -> None:
+        """`result` is None if no coordinator has answered."""
+        if result is None:
+            error = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            result = STATE_APIS[call.api_key].failed(call.key.partition, error)
+        if (
+            result.error_code
+            and self._may_pass(call.key, result.error_code)
+            and self._loop.time() < call.give_up_at
+            and self._coordinators.is_open
+        ):
+            call.backoff = call.backoff or Backoff(self._random, *_BACKOFF_MS)
+            self._loop.call_later(call.backoff.next_delay_s(), self._send, call)
+        else:
+            call.done(result)
+
+    def _may_pass(self, key: SharePartitionKey, code: int) -> bool:
+        if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.
+            topic = self._image.topics_by_id.get(key.topic_id)
+            return topic is not None and key.partition in topic.partitions
+        return code in COORDINATOR_AWAY
+
+
+def _request(calls: list[_Call]) -> Message:
+    api = STATE_APIS[calls[0].api_key]
+    topics: dict[UUID, list[Any]] = {}
+    for call in calls:
+        topics.setdefault(call.key.topic_id, []).append(call.data)
+    return api.request(
+        group_id=calls[0].key.group_id,
+        topics=[api.topic(topic_id=each, partitions=data) for each, data in topics.items()],
+    )

@@ -1,0 +1,231 @@
+"""A leader's questions to the coordinators of transactions (KIP-890).
+
+Implements `replication.transaction_verifier`: one AddPartitionsToTxn for all that wait for one
+coordinator's broker, in this process or in another. Clients before Produce 12 have added their
+partitions; for newer ones the leader adds them, and waits a moment for the transaction before,
+whose markers may still be on their way.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Any
+
+from minikafka.channel.errors import ChannelError, UnsupportedApi
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+)
+from minikafka.server.broker_services.broker_channels import BatchedRequests
+from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
+from minikafka.server.replication.transaction_verifier import (
+    OnVerified,
+    TopicPartition,
+    TransactionSupportedOperation,
+)
+
+if TYPE_CHECKING:
+    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.api")
+
+_RETRIABLE = frozenset(
+    {
+        ErrorCode.CONCURRENT_TRANSACTIONS,
+        ErrorCode.NETWORK_EXCEPTION,
+        ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        ErrorCode.NOT_COORDINATOR,
+    }
+)
+
+
+class _Question:
+    """One transaction's partitions, and who wants to know."""
+
+    __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
+
+    def __init__(
+        self,
+        producer: tuple[str, int, int],
+        partitions: frozenset[TopicPartition],
+        operation: TransactionSupportedOperation,
+        on_verified: OnVerified,
+        give_up_at: float,
+    ) -> None:
+        self.producer = producer
+        self.partitions = partitions
+        self.operation = operation
+        self.on_verified = on_verified
+        self.give_up_at = give_up_at
+
+    def answer(self, codes: dict[TopicPartition, int]) -> None:
+        """Tell the partitions that may not be written to; 0 is no error."""
+        operation = self.operation
+        self.on_verified(
+            {
+                partition: _for_producer(error_code(code), operation)
+                for partition, code in codes.items()
+                if code
+            }
+        )
+
+    def fail(self, code: ErrorCode) -> None:
+        """The same error for all."""
+        self.answer(dict.fromkeys(self.partitions, int(code)))
+
+
+class AddPartitionsToTxnManager:
+    """Asks; whoever wants to know is told once."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        coordinators: CoordinatorRuntime[Any],
+        broker: BrokerParts,
+        channels: BrokerChannels,
+    ) -> None:
+        self._settings = settings
+        self._coordinators = coordinators
+        self._broker = broker
+        self._requests = BatchedRequests(
+            channels, _transactional_id, _add_partitions_to_txn, self._take_response
+        )
+
+    def add_or_verify(
+        self,
+        transactional_id: str,
+        producer_id: int,
+        producer_epoch: int,
+        partitions: Collection[TopicPartition],
+        operation: TransactionSupportedOperation,
+        on_verified: OnVerified,
+    ) -> None:
+        """See `replication.transaction_verifier`."""
+        settings = self._settings
+        adds = operation is TransactionSupportedOperation.ADD_PARTITION
+        if not adds and not self._is_verification_enabled():
+            on_verified({})
+            return
+        patience_ms = settings.add_partitions_to_txn_retry_backoff_max_ms if adds else 0
+        self._ask(
+            _Question(
+                (transactional_id, producer_id, producer_epoch),
+                frozenset(partitions),
+                operation,
+                on_verified,
+                self._broker.loop.time() + patience_ms / 1000,
+            )
+        )
+
+    def _is_verification_enabled(self) -> bool:
+        """By the setting, which may change while the broker runs."""
+        key = "transaction.partition.verification.enable"
+        return bool(self._settings.value(key, self._broker.image))
+
+    def _ask(self, question: _Question) -> None:
+        broker_id = self._coordinator(question.producer[0])
+        if broker_id is None:
+            question.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            return
+        self._requests.add(broker_id, question)
+
+    def _coordinator(self, transactional_id: str) -> int | None:
+        """The broker that coordinates this id, by the metadata; None while there is none."""
+        index = self._coordinators.partition_for(transactional_id)
+        if index is None:
+            return None
+        image = self._broker.image.partition(TRANSACTION_STATE_TOPIC, index)
+        return None if image is None or image.leader < 0 else image.leader
+
+    def _take_response(self, broker_id: int, asked: list[_Question], response: Any) -> None:
+        whole = _error_of_all(response)
+        if whole is not None:
+            logger.info("broker %d did not verify transactions: %s", broker_id, whole.name)
+            for question in asked:
+                question.fail(whole)
+            return
+        results = {}
+        if not isinstance(response, UnsupportedApi):  # an old broker: as before KIP-890
+            results = {each.transactional_id: each for each in response.results_by_transaction}
+        for question in asked:
+            result = results.get(_transactional_id(question))
+            codes = {
+                (topic.name, partition.partition_index): partition.partition_error_code
+                for topic in ([] if result is None else result.topic_results)
+                for partition in topic.results_by_partition
+            }
+            self._take_results(question, codes)
+
+    def _take_results(self, question: _Question, codes: dict[TopicPartition, int]) -> None:
+        loop = self._broker.loop
+        if (
+            ErrorCode.CONCURRENT_TRANSACTIONS in codes.values()
+            and loop.time() < question.give_up_at
+        ):
+            backoff_s = self._settings.add_partitions_to_txn_retry_backoff_ms / 1000
+            loop.call_later(backoff_s, self._ask, question)
+        else:
+            question.answer(codes)
+
+
+def _error_of_all(response: Any) -> ErrorCode | None:
+    if isinstance(response, UnsupportedApi):
+        return None
+    if isinstance(response, ChannelError):
+        return ErrorCode.NETWORK_EXCEPTION
+    if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+        return ErrorCode.INVALID_TXN_STATE  # that this broker may not ask is not for clients
+    return error_code(response.error_code) if response.error_code else None
+
+
+def _transactional_id(question: _Question) -> str:
+    return question.producer[0]
+
+
+def _add_partitions_to_txn(asked: list[_Question]) -> AddPartitionsToTxnRequest:
+    return AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in asked])
+
+
+def _transaction(question: _Question) -> AddPartitionsToTxnTransaction:
+    transactional_id, producer_id, producer_epoch = question.producer
+    topics: dict[str, list[int]] = {}
+    for topic, index in sorted(question.partitions):
+        topics.setdefault(topic, []).append(index)
+    return AddPartitionsToTxnTransaction(
+        transactional_id=transactional_id,
+        producer_id=producer_id,
+        producer_epoch=producer_epoch,
+        verify_only=question.operation is not TransactionSupportedOperation.ADD_PARTITION,
+        topics=[
+            AddPartitionsToTxnTopic(name=topic, partitions=indexes)
+            for topic, indexes in topics.items()
+        ],
+    )
+
+
+def _for_producer(code: ErrorCode, operation: TransactionSupportedOperation) -> KafkaError:
+    """What a client of this kind understands."""
+    if code is ErrorCode.PRODUCER_FENCED:
+        return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
+    knows_abortable = operation is not TransactionSupportedOperation.DEFAULT_ERROR
+    if code is ErrorCode.INVALID_TXN_STATE or (
+        code is ErrorCode.TRANSACTION_ABORTABLE and not knows_abortable
+    ):
+        return KafkaError(ErrorCode.INVALID_TXN_STATE, "Partition was not added to the transaction")
+    adds = operation is TransactionSupportedOperation.ADD_PARTITION
+    if code in _RETRIABLE and not (adds and code is ErrorCode.CONCURRENT_TRANSACTIONS):
+        # Clients do not expect a coordinator's errors from a leader. After this one they all try
+        # again, and without a metadata request.
+        return KafkaError(
+            ErrorCode.NOT_ENOUGH_REPLICAS,
+            "Unable to verify the partition has been added to the transaction. Underlying "
+            f"error: {code.name}",
+        )
+    return KafkaError(code)

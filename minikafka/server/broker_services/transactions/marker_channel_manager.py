@@ -1,0 +1,237 @@
+"""The end of a transaction reaches every partition in it (Kafka's TransactionMarkerChannelManager).
+
+The coordinator's shard hands out `MarkersToWrite` once the end is committed, and again at each look
+for timeouts until it hears that all are written. They go to the leaders by WriteTxnMarkers, all
+that wait for one broker in one request. A partition without a leader, or whose leader does not take
+its marker, is tried again until it has it; one whose topic is deleted needs none.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
+from minikafka.server.broker_services.broker_channels import BatchedRequests
+
+if TYPE_CHECKING:
+    from minikafka.server.broker_services.broker_channels import BrokerChannels
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.coordinators.runtime.interfaces import BrokerParts
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
+    from minikafka.server.coordinators.transaction.state import MarkersToWrite
+    from minikafka.server.coordinators.transaction.transaction import TopicPartition
+
+logger = logging.getLogger("minikafka.api")
+
+_RETRY_BACKOFF_S = 0.05
+_FENCING = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_FENCED)
+
+
+class _PendingMarkers:
+    """The markers of one transaction, and the partitions that still lack theirs."""
+
+    __slots__ = ("coordinator_epoch", "missing", "order")
+
+    def __init__(self, order: MarkersToWrite, coordinator_epoch: int) -> None:
+        self.order = order
+        self.coordinator_epoch = coordinator_epoch
+        self.missing = set(order.partitions)
+
+
+class _LeadersMarkers(NamedTuple):
+    """The markers of one transaction that one broker has to write."""
+
+    pending: _PendingMarkers
+    partitions: list[TopicPartition]
+
+
+class TransactionMarkerChannelManager:
+    """The waiter to whom the shards answer with `MarkersToWrite`."""
+
+    def __init__(
+        self,
+        coordinators: CoordinatorRuntime[TransactionCoordinatorShard],
+        broker: BrokerParts,
+        channels: BrokerChannels,
+    ) -> None:
+        self._coordinators = coordinators
+        self._broker = broker
+        self._requests = BatchedRequests(
+            channels, _producer_id, _write_txn_markers, self._take_response
+        )
+        self._pending: dict[MarkersToWrite, _PendingMarkers] = {}
+        # Brokers that have not answered, each told of once.
+        self._unreachable: dict[int, None] = {}
+
+    # -- from the shards --------------------------------------------------------------------------
+
+    def answer(self, order: MarkersToWrite) -> None:
+        """The end of a transaction is committed: have its markers written, unless they are being
+        written.
+        """
+        epoch = self._coordinators.coordinator_epoch(order.transactional_id)
+        known = self._pending.get(order)
+        if epoch is None or (known is not None and known.coordinator_epoch == epoch):
+            return
+        pending = self._pending[order] = _PendingMarkers(order, epoch)
+        self._send(pending, order.partitions)
+
+    def fail(self, error: KafkaError) -> None:
+        """The end is not committed yet; the shard hands the markers out again."""
+        logger.info("the end of a transaction waits for its log: %s", error)
+
+    # -- to the leaders ---------------------------------------------------------------------------
+
+    def _is_due(self, pending: _PendingMarkers) -> bool:
+        """Whether this broker still coordinates the transaction; else its successor sends them."""
+        transactional_id = pending.order.transactional_id
+        epoch = self._coordinators.coordinator_epoch(transactional_id)
+        if epoch == pending.coordinator_epoch:
+            return self._pending.get(pending.order) is pending
+        self._drop(pending)
+        return False
+
+    def _drop(self, pending: _PendingMarkers) -> None:
+        if self._pending.get(pending.order) is pending:
+            del self._pending[pending.order]
+
+    def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
+        """Queue the markers of `partitions` with their leaders, and send what can go."""
+        if not self._is_due(pending):
+            return
+        by_leader: dict[int, list[TopicPartition]] = {}
+        homeless = []
+        for partition in sorted(partitions):
+            image = self._broker.image.partition(*partition)
+            if image is None:  # its topic is deleted
+                pending.missing.discard(partition)
+            elif image.leader < 0:
+                homeless.append(partition)
+            else:
+                by_leader.setdefault(image.leader, []).append(partition)
+        if homeless:
+            self._retry_later(pending, homeless)
+        for broker_id, led in by_leader.items():
+            self._requests.add(broker_id, _LeadersMarkers(pending, led))
+        if not by_leader:
+            self._complete_if_written(pending)
+
+    def _retry_later(self, pending: _PendingMarkers, partitions: list[TopicPartition]) -> None:
+        self._broker.loop.call_later(_RETRY_BACKOFF_S, self._send, pending, partitions)
+
+    def _take_response(self, broker_id: int, sent: list[_LeadersMarkers], response: Any) -> None:
+        if isinstance(response, ChannelError):
+            if broker_id not in self._unreachable:
+                self._unreachable[broker_id] = None
+                logger.info("markers for broker %d wait until it answers: %s", broker_id, response)
+            for pending, partitions in sent:
+                self._retry_later(pending, partitions)
+            return
+        self._unreachable.pop(broker_id, None)
+        codes = {
+            (marker.producer_id, topic.name, partition.partition_index): partition.error_code
+            for marker in response.markers
+            for topic in marker.topics
+            for partition in topic.partitions
+        }
+        for pending, partitions in sent:
+            producer_id = pending.order.producer_id
+            self._take_results(
+                pending, {each: codes.get((producer_id, *each), -1) for each in partitions}
+            )
+
+    def _take_results(self, pending: _PendingMarkers, codes: dict[TopicPartition, int]) -> None:
+        again = []
+        for partition, code in codes.items():
+            if code in (ErrorCode.NONE, ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT):
+                pending.missing.discard(partition)
+            elif code in _FENCING:
+                # Another coordinator has seen to it, or an operator has: it is theirs now.
+                logger.warning(
+                    "%s: the marker for %s-%d is refused: %s",
+                    pending.order.transactional_id,
+                    *partition,
+                    error_code(code).name,
+                )
+                self._drop(pending)
+                return
+            else:
+                again.append(partition)
+        if again:
+            self._retry_later(pending, again)
+        self._complete_if_written(pending)
+
+    # -- back to the shard ------------------------------------------------------------------------
+
+    def _complete_if_written(self, pending: _PendingMarkers) -> None:
+        if not pending.missing and self._is_due(pending):
+            self._coordinators.write(
+                pending.order.transactional_id,
+                (waiter := _Completion(self, pending)),
+                lambda shard, decision, now: shard.markers_written(
+                    pending.order, waiter, decision, now
+                ),
+            )
+
+    def completed(self, pending: _PendingMarkers) -> None:
+        """The transaction is complete."""
+        self._drop(pending)
+
+    def not_completed(self, pending: _PendingMarkers, error: KafkaError) -> None:
+        """Nobody has written down yet that it is."""
+        logger.info("the end of %s waits: %s", pending.order.transactional_id, error)
+        self._retry_later(pending, [])
+
+
+class _Completion:
+    """Waits until the transaction is complete in the coordinator's log."""
+
+    __slots__ = ("_manager", "_pending")
+
+    def __init__(self, manager: TransactionMarkerChannelManager, pending: _PendingMarkers) -> None:
+        self._manager = manager
+        self._pending = pending
+
+    def answer(self, response: object) -> None:
+        """It is."""
+        self._manager.completed(self._pending)
+
+    def fail(self, error: KafkaError) -> None:
+        """It may be, or not."""
+        self._manager.not_completed(self._pending, error)
+
+
+def _producer_id(markers: _LeadersMarkers) -> int:
+    return markers.pending.order.producer_id
+
+
+def _write_txn_markers(sent: list[_LeadersMarkers]) -> WriteTxnMarkersRequest:
+    return WriteTxnMarkersRequest(markers=[_marker(*each) for each in sent])
+
+
+def _marker(pending: _PendingMarkers, partitions: list[TopicPartition]) -> WritableTxnMarker:
+    order = pending.order
+    topics: dict[str, list[int]] = {}
+    for topic, index in partitions:
+        topics.setdefault(topic, []).append(index)
+    return WritableTxnMarker(
+        producer_id=order.producer_id,
+        producer_epoch=order.producer_epoch,
+        transaction_result=order.is_commit,
+        topics=[
+            WritableTxnMarkerTopic(name=topic, partition_indexes=indexes)
+            for topic, indexes in topics.items()
+        ],
+        coordinator_epoch=pending.coordinator_epoch,
+        transaction_version=order.client_version,
+    )

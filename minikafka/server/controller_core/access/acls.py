@@ -1,0 +1,156 @@
+"""CreateAcls (30) and DeleteAcls (31): ACLs as metadata (KIP-801).
+
+Each binding or filter of a request fails alone; the texts are Kafka's.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.acls import (
+    CLUSTER_NAME,
+    AclOperation,
+    PatternType,
+    PermissionType,
+    ResourceType,
+)
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.create_acls import (
+    AclCreation,
+    AclCreationResult,
+    CreateAclsRequest,
+    CreateAclsResponse,
+)
+from minikafka.protocol.messages.delete_acls import (
+    DeleteAclsFilterResult,
+    DeleteAclsMatchingAcl,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
+from minikafka.protocol.records.metadata.access_control_entry_record import (
+    AccessControlEntryRecord,
+)
+from minikafka.protocol.records.metadata.remove_access_control_entry_record import (
+    RemoveAccessControlEntryRecord,
+)
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.partitions import RECORDS_PER_REQUEST
+from minikafka.server.security.authorizer.acl_filter import matching_acls
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+
+
+def create_acls(
+    state: ControllerState, request: CreateAclsRequest, context: ControllerRequestContext
+) -> Decision[CreateAclsResponse]:
+    """An ACL that is there already is no error.
+
+    KafkaError 54 without an authorizer, 44 for too many, and -1, as in Kafka, if one has a value
+    that only filters may have.
+    """
+    _require_authorizer(state)
+    if any(map(_is_a_filter, request.creations)):
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
+    new: dict[tuple[object, ...], AclCreation] = {}
+    results = []
+    for asked in request.creations:
+        reason = _invalid_reason(asked)
+        if reason is not None:
+            code = ErrorCode.INVALID_REQUEST
+            results.append(AclCreationResult(error_code=code, error_message=reason))
+            continue
+        results.append(AclCreationResult())
+        pattern = asked.resource_type, asked.resource_pattern_type, asked.resource_name
+        present = state.image.acls.of_pattern(*pattern).get(asked.principal, ())
+        if _entry(asked) not in map(_entry, present):
+            new[*pattern, *_entry(asked)] = asked
+    if len(new) > RECORDS_PER_REQUEST:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
+        )
+    records = [_record(state.new_uuid(), asked) for asked in new.values()]
+    return Decision(records, CreateAclsResponse(results=results))
+
+
+def _is_a_filter(asked: AclCreation) -> bool:
+    return (
+        asked.resource_type == ResourceType.ANY
+        or asked.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
+        or asked.operation == AclOperation.ANY
+        or asked.permission_type == PermissionType.ANY
+    )
+
+
+def _invalid_reason(asked: AclCreation) -> str | None:
+    if asked.resource_type == ResourceType.CLUSTER and asked.resource_name != CLUSTER_NAME:
+        return f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}"
+    if not asked.resource_name:
+        return "Invalid empty resource name"
+    if ":" not in asked.principal:
+        return (
+            f"Could not parse principal from `{asked.principal[:1000]}` (no colon is present "
+            "separating the principal type from the principal name)"
+        )
+    return None
+
+
+def _entry(acl: AclCreation | AccessControlEntryRecord) -> tuple[str, str, int, int]:
+    return acl.principal, acl.host, acl.operation, acl.permission_type
+
+
+def _record(acl_id: UUID, asked: AclCreation) -> AccessControlEntryRecord:
+    return AccessControlEntryRecord(
+        id=acl_id,
+        resource_type=asked.resource_type,
+        resource_name=asked.resource_name,
+        pattern_type=asked.resource_pattern_type,
+        principal=asked.principal,
+        host=asked.host,
+        operation=asked.operation,
+        permission_type=asked.permission_type,
+    )
+
+
+def delete_acls(
+    state: ControllerState, request: DeleteAclsRequest, context: ControllerRequestContext
+) -> Decision[DeleteAclsResponse]:
+    """Each filter is told what it has matched. KafkaError 54 without an authorizer."""
+    _require_authorizer(state)
+    removed: dict[UUID, None] = {}
+    results = []
+    for wanted in request.filters:
+        found = matching_acls(state.image.acls, wanted)
+        result = DeleteAclsFilterResult(error_message=None)
+        if len(removed) + sum(acl.id not in removed for acl in found) > RECORDS_PER_REQUEST:
+            result.error_code = ErrorCode.INVALID_REQUEST
+            result.error_message = (
+                f"Cannot remove more than {RECORDS_PER_REQUEST} acls in a single delete operation."
+            )
+        else:
+            removed |= dict.fromkeys(acl.id for acl in found)
+            result.matching_acls = [_removed(acl) for acl in found]
+        results.append(result)
+    records = [RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed]
+    return Decision(records, DeleteAclsResponse(filter_results=results))
+
+
+def _removed(acl: AccessControlEntryRecord) -> DeleteAclsMatchingAcl:
+    return DeleteAclsMatchingAcl(
+        error_message=None,
+        resource_type=acl.resource_type,
+        resource_name=acl.resource_name,
+        pattern_type=acl.pattern_type,
+        principal=acl.principal,
+        host=acl.host,
+        operation=acl.operation,
+        permission_type=acl.permission_type,
+    )
+
+
+def _require_authorizer(state: ControllerState) -> None:
+    if not state.settings.authorizer_class_name:
+        raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")

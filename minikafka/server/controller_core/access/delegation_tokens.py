@@ -1,0 +1,196 @@
+"""CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40); KIP-48.
+
+A token lets its holder log in as its owner until it expires. Owner and renewers may move that
+moment, up to the token's maximum; nobody else may, not even a super user. Times are wall times.
+"""
+
+from __future__ import annotations
+
+import hmac
+from base64 import urlsafe_b64encode
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.create_delegation_token import (
+    CreateDelegationTokenRequest,
+    CreateDelegationTokenResponse,
+)
+from minikafka.protocol.messages.expire_delegation_token import (
+    ExpireDelegationTokenRequest,
+    ExpireDelegationTokenResponse,
+)
+from minikafka.protocol.messages.renew_delegation_token import (
+    RenewDelegationTokenRequest,
+    RenewDelegationTokenResponse,
+)
+from minikafka.protocol.principal import ANONYMOUS, KafkaPrincipal
+from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
+from minikafka.protocol.records.metadata.remove_delegation_token_record import (
+    RemoveDelegationTokenRecord,
+)
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.metadata.delegation_tokens import is_expired, token_hmac
+from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.settings.kinds import LONG_MAX, SHORT_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.protocol.types import Buffer
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+
+FEATURE_3_6_IV2: Final = 14
+"""The metadata.version that first has these records."""
+_VERSION_OF_REQUESTER: Final = 3
+
+
+def require_own_login(principal: KafkaPrincipal) -> None:
+    """KafkaError 64 for who has not proved who he is, or has by a token: its holder could else make
+    himself new ones for ever.
+    """
+    if principal.token_authenticated or principal == ANONYMOUS:
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+
+
+def create_delegation_token(
+    state: ControllerState, request: CreateDelegationTokenRequest, context: ControllerRequestContext
+) -> Decision[CreateDelegationTokenResponse]:
+    """KafkaError: 65 for another's without the right, 67 for who is no `User`, 42, 61, 35."""
+    requester, wall_ms = context.caller.principal, context.wall_ms
+    require_own_login(requester)
+    owner = owner_of(request, requester)
+    if str(owner) != str(requester):
+        context.caller.require(Right.CREATE_TOKENS_OF_USER, str(owner))
+    renewers = [
+        KafkaPrincipal(each.principal_type, each.principal_name) for each in request.renewers
+    ]
+    # A token logs in as the User of its owner's name, so a right on another type must not make one.
+    if any(principal.type != "User" for principal in (owner, *renewers)):
+        raise KafkaError(ErrorCode.INVALID_PRINCIPAL_TYPE)
+    if any(len(str(each).encode()) > SHORT_MAX for each in (owner, requester, *renewers)):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "A principal is too long to be stored")
+    secret_key, settings = _secret_key(state), state.settings
+    lifetime_ms = _at_most(settings.delegation_token_max_lifetime_ms, request.max_lifetime_ms)
+    max_ms = min(wall_ms + lifetime_ms, LONG_MAX)
+    token = DelegationTokenRecord(
+        owner=str(owner),
+        requester=str(requester),
+        renewers=[str(renewer) for renewer in renewers],
+        issue_timestamp=wall_ms,
+        max_timestamp=max_ms,
+        expiration_timestamp=min(max_ms, wall_ms + settings.delegation_token_expiry_time_ms),
+        token_id=urlsafe_b64encode(state.new_uuid().bytes).decode().rstrip("="),
+    )
+    response = creation_response(owner, requester, context.version)
+    response.issue_timestamp_ms = token.issue_timestamp
+    response.expiry_timestamp_ms = token.expiration_timestamp
+    response.max_timestamp_ms = token.max_timestamp
+    response.token_id, response.hmac = token.token_id, token_hmac(secret_key, token.token_id)
+    return Decision([token], response)
+
+
+def owner_of(request: CreateDelegationTokenRequest, requester: KafkaPrincipal) -> KafkaPrincipal:
+    """Whom the request names (KIP-373), or else who has sent it."""
+    if not request.owner_principal_name:
+        return requester
+    return KafkaPrincipal(request.owner_principal_type or "", request.owner_principal_name)
+
+
+def creation_response(
+    owner: KafkaPrincipal, requester: KafkaPrincipal, version: int
+) -> CreateDelegationTokenResponse:
+    """One without a token yet: a refusal names these two as well."""
+    response = CreateDelegationTokenResponse(
+        principal_type=owner.type,
+        principal_name=owner.name,
+        issue_timestamp_ms=-1,
+        expiry_timestamp_ms=-1,
+        max_timestamp_ms=-1,
+    )
+    if version >= _VERSION_OF_REQUESTER:
+        response.token_requester_principal_type = requester.type
+        response.token_requester_principal_name = requester.name
+    return response
+
+
+def renew_delegation_token(
+    state: ControllerState, request: RenewDelegationTokenRequest, context: ControllerRequestContext
+) -> Decision[RenewDelegationTokenResponse]:
+    """It expires after the period asked for, at most the configured one. KafkaError 62, 66, 63."""
+    require_own_login(context.caller.principal)
+    token = _find(state, request.hmac)
+    _require_valid(token, context.wall_ms)
+    _require_owner_or_renewer(token, context.caller.principal)
+    period_ms = _at_most(state.settings.delegation_token_expiry_time_ms, request.renew_period_ms)
+    renewed = _expiring_at(token, context.wall_ms + period_ms)
+    response = RenewDelegationTokenResponse(expiry_timestamp_ms=renewed.expiration_timestamp)
+    return Decision([renewed], response)
+
+
+def expire_delegation_token(
+    state: ControllerState, request: ExpireDelegationTokenRequest, context: ControllerRequestContext
+) -> Decision[ExpireDelegationTokenResponse]:
+    """It expires after the period; with a negative one it is removed. KafkaError 62, 63, 66."""
+    require_own_login(context.caller.principal)
+    token = _find(state, request.hmac)
+    _require_owner_or_renewer(token, context.caller.principal)
+    if request.expiry_time_period_ms < 0:
+        removal = RemoveDelegationTokenRecord(token_id=token.token_id)
+        return Decision(
+            [removal], ExpireDelegationTokenResponse(expiry_timestamp_ms=context.wall_ms)
+        )
+    _require_valid(token, context.wall_ms)
+    changed = _expiring_at(token, context.wall_ms + request.expiry_time_period_ms)
+    response = ExpireDelegationTokenResponse(expiry_timestamp_ms=changed.expiration_timestamp)
+    return Decision([changed], response)
+
+
+def expired_tokens(state: ControllerState, wall_ms: int) -> Iterator[RemoveDelegationTokenRecord]:
+    """The records that remove them."""
+    for token in state.image.delegation_tokens.values():
+        if is_expired(token, wall_ms):
+            yield RemoveDelegationTokenRecord(token_id=token.token_id)
+
+
+def _secret_key(state: ControllerState) -> str:
+    key = state.settings.delegation_token_secret_key
+    if not key:
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
+    if state.metadata_version < FEATURE_3_6_IV2:
+        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
+    return key
+
+
+def _find(state: ControllerState, given_hmac: Buffer) -> DelegationTokenRecord:
+    secret_key = _secret_key(state)
+    for token_id, token in state.image.delegation_tokens.items():
+        if hmac.compare_digest(token_hmac(secret_key, token_id), given_hmac):
+            return token
+    raise KafkaError(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
+
+
+def _require_valid(token: DelegationTokenRecord, wall_ms: int) -> None:
+    if is_expired(token, wall_ms):
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_EXPIRED)
+
+
+def _require_owner_or_renewer(token: DelegationTokenRecord, principal: KafkaPrincipal) -> None:
+    if str(principal) not in (token.owner, *token.renewers):
+        raise KafkaError(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH)
+
+
+def _at_most(configured_ms: int, asked_ms: int) -> int:
+    return min(configured_ms, asked_ms) if asked_ms > 0 else configured_ms
+
+
+def _expiring_at(token: DelegationTokenRecord, wall_ms: int) -> DelegationTokenRecord:
+    return DelegationTokenRecord(
+        owner=token.owner,
+        requester=token.requester,
+        renewers=token.renewers,
+        issue_timestamp=token.issue_timestamp,
+        max_timestamp=token.max_timestamp,
+        expiration_timestamp=min(wall_ms, token.max_timestamp),
+        token_id=token.token_id,
+    )

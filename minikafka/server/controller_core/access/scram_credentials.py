@@ -1,0 +1,115 @@
+"""AlterUserScramCredentials (51): what SCRAM logins are checked against, as metadata (KIP-554).
+
+The client sends the salted password; what is stored are two keys derived from it (RFC 5802), from
+which nobody can log in. A user is changed by one entry of a request, and fails alone.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
+    AlterUserScramCredentialsResult,
+    ScramCredentialDeletion,
+    ScramCredentialUpsertion,
+)
+from minikafka.protocol.records.metadata.remove_user_scram_credential_record import (
+    RemoveUserScramCredentialRecord,
+)
+from minikafka.protocol.records.metadata.user_scram_credential_record import (
+    UserScramCredentialRecord,
+)
+from minikafka.protocol.scram import MAX_ITERATIONS, MIN_ITERATIONS, SCRAM_BY_NUMBER
+from minikafka.server.controller_core.decision import Decision
+
+if TYPE_CHECKING:
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.record_types import MetadataRecord
+
+FEATURE_3_5_IV2: Final = 11
+"""The metadata.version that first has these records."""
+
+
+def alter_user_scram_credentials(
+    state: ControllerState,
+    request: AlterUserScramCredentialsRequest,
+    context: ControllerRequestContext,
+) -> Decision[AlterUserScramCredentialsResponse]:
+    """Delete and set credentials. KafkaError 35 where the metadata.version lacks them."""
+    if state.metadata_version < FEATURE_3_5_IV2:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION, "The current metadata version does not support SCRAM"
+        )
+    changes: dict[str, list[ScramCredentialDeletion | ScramCredentialUpsertion]] = {}
+    for deletion in request.deletions:
+        changes.setdefault(deletion.name, []).append(deletion)
+    for upsertion in request.upsertions:
+        changes.setdefault(upsertion.name, []).append(upsertion)
+    records: list[MetadataRecord] = []
+    results = []
+    for user, asked in changes.items():
+        result = AlterUserScramCredentialsResult(user=user, error_message=None)
+        try:
+            if len(asked) > 1:
+                raise KafkaError(
+                    ErrorCode.DUPLICATE_RESOURCE,
+                    "A user credential cannot be altered twice in the same request",
+                )
+            records.append(_record(state, asked[0]))
+        except KafkaError as error:
+            result.error_code, result.error_message = error.code, error.message
+        results.append(result)
+    return Decision(records, AlterUserScramCredentialsResponse(results=results))
+
+
+def _record(
+    state: ControllerState, change: ScramCredentialDeletion | ScramCredentialUpsertion
+) -> MetadataRecord:
+    """Raises KafkaError: 93 unacceptable, 33 unknown mechanism, 91 nothing there to delete."""
+    if not change.name:
+        raise _unacceptable("Username must not be empty")
+    if change.mechanism not in SCRAM_BY_NUMBER:
+        raise KafkaError(ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism")
+    if isinstance(change, ScramCredentialUpsertion):
+        return _credential(change)
+    if (change.name, change.mechanism) not in state.image.scram_credentials:
+        raise KafkaError(
+            ErrorCode.RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist"
+        )
+    return RemoveUserScramCredentialRecord(name=change.name, mechanism=change.mechanism)
+
+
+def _credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
+    if change.iterations < MIN_ITERATIONS:
+        raise _unacceptable("Too few iterations")
+    if change.iterations > MAX_ITERATIONS:
+        raise _unacceptable("Too many iterations")
+    salted = bytes(change.salted_password)
+    if not salted:
+        raise _unacceptable("The salted password must not be empty")
+    return credential_record(
+        change.name, change.mechanism, bytes(change.salt), salted, change.iterations
+    )
+
+
+def credential_record(
+    name: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int
+) -> UserScramCredentialRecord:
+    """What is kept of a password; `mechanism` is a key of `SCRAM_BY_NUMBER`."""
+    scram = SCRAM_BY_NUMBER[mechanism]
+    return UserScramCredentialRecord(
+        name=name,
+        mechanism=mechanism,
+        salt=salt,
+        stored_key=scram.stored_key(scram.client_key(salted_password)),
+        server_key=scram.server_key(salted_password),
+        iterations=iterations,
+    )
+
+
+def _unacceptable(text: str) -> KafkaError:
+    return KafkaError(ErrorCode.UNACCEPTABLE_CREDENTIAL, text)

@@ -1,0 +1,203 @@
+"""IncrementalAlterConfigs (44) and AlterConfigs (33): dynamic configs of every kind of resource.
+
+Each resource is changed or refused as a whole, independently of the others. `settings` knows which
+keys and values there are; this module checks that the resource exists and writes the records.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Protocol
+
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.messages import alter_configs as replacing
+from minikafka.protocol.messages import incremental_alter_configs as incremental
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.replicas.elr_safety import (
+    check_min_insync_replicas,
+    elr_records,
+)
+from minikafka.server.metadata.image import (
+    BROKER_RESOURCE,
+    CLIENT_METRICS_RESOURCE,
+    GROUP_RESOURCE,
+    TOPIC_RESOURCE,
+)
+from minikafka.server.metadata.topic_names import illegal_name_reason
+from minikafka.server.security.authorizer.rights import ALTER_CONFIGS, right_on_configs
+from minikafka.server.settings.alter import (
+    Alteration,
+    Operation,
+    alter_client_metrics,
+    alter_group,
+    alter_topic,
+    apply_operations,
+)
+from minikafka.server.settings.broker import find_setting
+from minikafka.server.settings.declare import SettingError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.image import ConfigResource
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.security.authorizer.caller import Caller
+
+_VALUE_MAX_BYTES = 32767
+
+
+class _Resource(Protocol):
+    resource_type: int
+    resource_name: str
+
+
+def incremental_alter_configs(
+    state: ControllerState,
+    request: incremental.IncrementalAlterConfigsRequest,
+    context: ControllerRequestContext,
+) -> Decision[incremental.IncrementalAlterConfigsResponse]:
+    """Single keys set, removed, appended to or subtracted from (KIP-339)."""
+
+    def operations(resource: incremental.AlterConfigsResource) -> list[Alteration]:
+        return [(c.name, c.config_operation, c.value) for c in resource.configs]
+
+    response = incremental.IncrementalAlterConfigsResponse()
+    new_result = incremental.AlterConfigsResourceResponse
+    records = _alter_all(state, context.caller, request, operations, response, new_result)
+    return Decision(records, response)
+
+
+def alter_configs(
+    state: ControllerState,
+    request: replacing.AlterConfigsRequest,
+    context: ControllerRequestContext,
+) -> Decision[replacing.AlterConfigsResponse]:
+    """All configs of a resource replaced by those given; what is not given is removed."""
+
+    def operations(resource: replacing.AlterConfigsResource) -> list[Alteration]:
+        given = {config.name: config.value for config in resource.configs}
+        present = state.image.config(resource.resource_type, resource.resource_name)
+        return [
+            *((config.name, int(Operation.SET), config.value) for config in resource.configs),
+            *((name, int(Operation.DELETE), None) for name in present if name not in given),
+        ]
+
+    response = replacing.AlterConfigsResponse()
+    new_result = replacing.AlterConfigsResourceResponse
+    records = _alter_all(state, context.caller, request, operations, response, new_result)
+    return Decision(records, response)
+
+
+def _alter_all(
+    state: ControllerState,
+    caller: Caller,
+    request: Any,
+    operations: Callable[[Any], Sequence[Alteration]],
+    response: Any,
+    new_result: Callable[..., Any],
+) -> list[MetadataRecord]:
+    """Alter each resource of either request; adds their results to the response."""
+    records: list[MetadataRecord] = []
+    counts = Counter((r.resource_type, r.resource_name) for r in request.resources)
+    for resource in request.resources:
+        key = (resource.resource_type, resource.resource_name)
+        result = new_result(resource_type=key[0], resource_name=key[1], error_message=None)
+        try:
+            if counts[key] > 1:
+                raise _invalid_request("Each resource must appear at most once.")
+            caller.require(*right_on_configs(ALTER_CONFIGS, *key))
+            records += _alter(state, resource, operations(resource))
+        except KafkaError as error:
+            result.error_code, result.error_message = error.code, _error_message(error)
+        response.responses.append(result)
+    return [] if request.validate_only else records
+
+
+def _alter(
+    state: ControllerState, resource: _Resource, operations: Sequence[Alteration]
+) -> list[MetadataRecord]:
+    """The records that carry out `operations` on the configs of `resource`."""
+    key = (resource.resource_type, resource.resource_name)
+    present = state.image.config(*key)
+    try:
+        altered = _altered(state, key, present, operations)
+    except SettingError as error:
+        raise KafkaError(error_code(error.error_code), str(error)) from error
+    changed = {
+        name: altered.get(name)
+        for name, _, _ in operations
+        # A broker's key is written even if its value stays the same: brokers then reload the files
+        # (key stores) that the value names (KAFKA-14136).
+        if altered.get(name) != present.get(name) or key[0] == BROKER_RESOURCE
+    }
+    for value in changed.values():
+        if value is not None and len(value.encode()) > _VALUE_MAX_BYTES:
+            raise KafkaError(
+                ErrorCode.INVALID_CONFIG,
+                "The configuration value cannot be added because it exceeds the maximum value "
+                f"size of {_VALUE_MAX_BYTES} bytes.",
+            )
+    check_min_insync_replicas(state, key, changed)
+    records: list[MetadataRecord] = [
+        ConfigRecord(resource_type=key[0], resource_name=key[1], name=name, value=value)
+        for name, value in changed.items()
+    ]
+    return records + elr_records(state, key, changed)
+
+
+def _altered(
+    state: ControllerState,
+    resource: ConfigResource,
+    present: Mapping[str, str],
+    operations: Sequence[Alteration],
+) -> Mapping[str, str]:
+    kind, name = resource
+    if kind == TOPIC_RESOURCE:
+        if not name:
+            raise _invalid_request("Default topic resources are not allowed.")
+        reason = illegal_name_reason(name)
+        if reason is not None:
+            raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)
+        altered = alter_topic(present, operations, state.settings)
+        if name not in state.image.topics:
+            raise KafkaError(
+                ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist."
+            )
+        return altered
+    if kind == BROKER_RESOURCE:
+        _check_broker(state, name)
+        lists = {key: declared for key, _, _ in operations if (declared := find_setting(key))}
+        return apply_operations(present, operations, lists)
+    if kind == CLIENT_METRICS_RESOURCE:
+        if not name:
+            raise _invalid_request("Subscription name can't be empty")
+        return alter_client_metrics(present, operations)
+    if kind == GROUP_RESOURCE:
+        if not name:
+            raise _invalid_request("Default group resources are not allowed.")
+        return alter_group(present, operations, state.settings)
+    raise _invalid_request(f"Unknown resource type {kind}")
+
+
+def _check_broker(state: ControllerState, name: str) -> None:
+    """The broker must exist; it has itself checked what it can change while it runs."""
+    if not name:
+        return
+    if not (name.isascii() and name.isdecimal()):
+        raise _invalid_request("Unable to parse broker name as a base 10 number.")
+    if int(name) not in state.image.brokers:
+        raise KafkaError(
+            ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker with id {int(name)} found."
+        )
+
+
+def _error_message(error: KafkaError) -> str | None:
+    # As in Kafka, an unexpected failure is reported by its code alone.
+    return None if error.code is ErrorCode.UNKNOWN_SERVER_ERROR else error.message
+
+
+def _invalid_request(text: str) -> KafkaError:
+    return KafkaError(ErrorCode.INVALID_REQUEST, text)

@@ -1,0 +1,109 @@
+"""What the active controller does without being asked.
+
+- Fence brokers whose sessions have expired, one at a time: who leads the next one's partitions
+  depends on this one being fenced.
+- Move leadership back to preferred replicas every `leader.imbalance.check.interval.seconds`.
+- Every five minutes elect leaders for partitions that have none: their topic may allow unclean
+  elections by now.
+- Remove expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
+- Write a no-op record every `metadata.max.idle.interval.ms`, so that other nodes see that the log
+  goes on.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from math import inf
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.records.metadata.no_op_record import NoOpRecord
+from minikafka.server.controller_core.access.delegation_tokens import expired_tokens
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.nodes.brokers import fence
+from minikafka.server.controller_core.replicas.leadership import leader_elections
+from minikafka.server.controller_core.replicas.partition_change import Election
+from minikafka.server.metadata.topic_image import NO_LEADER
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.topic_image import PartitionImage
+
+UNCLEAN_INTERVAL_MS: Final = 300_000
+ELECTIONS_AT_ONCE: Final = 1000
+"""More are split over several decisions, so that requests are decided in between."""
+
+
+class PeriodicTasks:
+    """Knows when each task is due next; not replicated, so a new active controller begins anew."""
+
+    __slots__ = ("_balance_ms", "_no_op_ms", "_state", "_tokens_ms", "_unclean_ms")
+
+    def __init__(self, state: ControllerState) -> None:
+        self._state = state
+        self.begin(0)
+
+    def begin(self, now_ms: int) -> None:
+        """This controller has become active."""
+        self._balance_ms = now_ms + self._balance_interval_ms
+        self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
+        self._no_op_ms = now_ms + self._idle_interval_ms
+        self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
+
+    def next_due_ms(self, *, has_other_nodes: bool) -> float:
+        """When the next task is due; infinite if none is."""
+        image = self._state.image
+        expiry_ms = self._state.sessions.next_expiry_ms(image.brokers.values())
+        no_op_ms = self._no_op_ms if has_other_nodes else inf
+        return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
+
+    def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
+        """The first task that is due; the response says whether to call again at once."""
+        state = self._state
+        broker = state.sessions.expired(state.image.brokers.values(), now_ms)
+        if broker is not None:
+            return Decision(fence(state, broker), True, atomic=False)
+        if now_ms >= self._balance_ms:
+            records = list(islice(_preferred_elections(state), ELECTIONS_AT_ONCE))
+            if len(records) < ELECTIONS_AT_ONCE:
+                self._balance_ms = now_ms + self._balance_interval_ms
+            return Decision(records, True, atomic=False)
+        if now_ms >= self._unclean_ms:
+            records = list(islice(_unclean_elections(state), ELECTIONS_AT_ONCE))
+            if len(records) < ELECTIONS_AT_ONCE:
+                self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
+            return Decision(records, True, atomic=False)
+        if now_ms >= self._tokens_ms:
+            self._tokens_ms = now_ms + state.settings.delegation_token_expiry_check_interval_ms
+            return Decision(list(expired_tokens(state, wall_ms)), True, atomic=False)
+        if has_other_nodes and now_ms >= self._no_op_ms:
+            self._no_op_ms = now_ms + self._idle_interval_ms
+            return Decision([NoOpRecord()], False)
+        return Decision([], False)
+
+    @property
+    def _balance_interval_ms(self) -> float:
+        settings = self._state.settings
+        if not settings.auto_leader_rebalance_enable:
+            return inf
+        return settings.leader_imbalance_check_interval_seconds * 1000
+
+    @property
+    def _idle_interval_ms(self) -> float:
+        return self._state.settings.metadata_max_idle_interval_ms or inf
+
+
+def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
+    """Where the preferred replica could lead and does not."""
+
+    def is_affected(partition: PartitionImage) -> bool:
+        return partition.leader != partition.replicas[0]
+
+    return leader_elections(state, is_affected, Election.PREFERRED)
+
+
+def _unclean_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
+    """Where nobody leads; by the rules of each topic, which may allow an unclean election."""
+    return leader_elections(state, lambda p: p.leader == NO_LEADER, None)

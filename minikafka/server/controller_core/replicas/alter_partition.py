@@ -1,0 +1,178 @@
+"""AlterPartition (56): a leader proposes a new ISR (KIP-497).
+
+The request names the leader epoch and partition epoch that it is based on, so that an outdated one
+is refused, and the broker epochs of the replicas, so that a replica that has been restarted since
+does not join (KIP-903). A reassignment is completed by the ISR that has its new replicas.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.alter_partition import (
+    AlterPartitionRequest,
+    AlterPartitionResponse,
+    AlterPartitionResponsePartitionData,
+    AlterPartitionResponseTopicData,
+    BrokerState,
+)
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.nodes.brokers import check_broker_epoch
+from minikafka.server.controller_core.replicas.leadership import may_lead
+from minikafka.server.controller_core.replicas.partition_change import (
+    RECOVERED,
+    RECOVERING,
+    PartitionTarget,
+    change_partition,
+)
+from minikafka.server.metadata.record_types import LEADER_UNCHANGED
+from minikafka.server.metadata.replay import merge_partition_change
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.protocol.messages.alter_partition import AlterPartitionRequestPartitionData
+    from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
+    from minikafka.server.settings.topic import TopicSettings
+
+ANY_EPOCH = -1
+"""The broker epoch of a replica whose fetches do not tell it."""
+
+
+def alter_partition(
+    state: ControllerState, request: AlterPartitionRequest, context: ControllerRequestContext
+) -> Decision[AlterPartitionResponse]:
+    """Take over the valid proposals; each partition fails by itself.
+
+    KafkaError STALE_BROKER_EPOCH when the leader has been restarted since.
+    """
+    if not request.topics:  # As in Kafka, the epoch does not matter then.
+        return Decision([], AlterPartitionResponse())
+    check_broker_epoch(state, request.broker_id, request.broker_epoch)
+    changes: dict[tuple[UUID, int], MetadataRecord] = {}
+    defaults = state.topic_defaults()  # asked for once: a request may name thousands of partitions
+    topics = []
+    for asked in request.topics:
+        results = []
+        for proposal in asked.partitions:
+            index = proposal.partition_index
+            try:
+                partition, record = _altered(
+                    state, request.broker_id, asked.topic_id, proposal, defaults
+                )
+            except KafkaError as error:
+                result = _refusal(index, error.code)
+            else:
+                if record is not None:
+                    changes[asked.topic_id, index] = record
+                result = _result(index, partition, record, request.broker_id)
+            results.append(result)
+        topics.append(AlterPartitionResponseTopicData(topic_id=asked.topic_id, partitions=results))
+    records = list(changes.values())
+    return Decision(records, AlterPartitionResponse(topics=topics), atomic=False)
+
+
+def _altered(
+    state: ControllerState,
+    leader: int,
+    topic_id: UUID,
+    proposal: AlterPartitionRequestPartitionData,
+    defaults: TopicSettings,
+) -> tuple[PartitionImage, PartitionChangeRecord | None]:
+    """The partition as it is, and what changes in it. KafkaError when the proposal is not valid."""
+    topic = state.image.topics_by_id.get(topic_id)
+    if topic is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+    partition = topic.partitions.get(proposal.partition_index)
+    if partition is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    _check_epochs(partition, leader, proposal)
+    isr = proposal.new_isr_with_epochs or [BrokerState(broker_id=r) for r in proposal.new_isr]
+    replicas = [member.broker_id for member in isr]
+    _check_isr(partition, leader, replicas, proposal.leader_recovery_state)
+    if not all(_is_eligible(state, member) for member in isr):
+        raise KafkaError(ErrorCode.INELIGIBLE_REPLICA)
+    return partition, _change(state, topic, proposal, replicas, defaults)
+
+
+def _check_epochs(
+    partition: PartitionImage, leader: int, proposal: AlterPartitionRequestPartitionData
+) -> None:
+    if (
+        proposal.leader_epoch > partition.leader_epoch
+        or proposal.partition_epoch > partition.partition_epoch
+    ):
+        # The leader has seen more than this controller: another one must be active by now.
+        raise KafkaError(ErrorCode.NOT_CONTROLLER)
+    if proposal.leader_epoch < partition.leader_epoch:
+        raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
+    if leader != partition.leader:
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    if proposal.partition_epoch < partition.partition_epoch:
+        raise KafkaError(ErrorCode.INVALID_UPDATE_VERSION)
+
+
+def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_state: int) -> None:
+    """The leader and some of its replicas, once each; alone while it recovers (KIP-704)."""
+    if leader not in isr or len(set(isr)) < len(isr) or not set(isr) <= set(partition.replicas):
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    if recovery_state == RECOVERED:
+        return
+    if recovery_state != RECOVERING or partition.leader_recovery_state == RECOVERED or len(isr) > 1:
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+
+
+def _is_eligible(state: ControllerState, member: BrokerState) -> bool:
+    """Whether this process of the broker is up, and not shutting down."""
+    broker = state.image.brokers.get(member.broker_id)
+    return (
+        broker is not None and broker.is_active and member.broker_epoch in (ANY_EPOCH, broker.epoch)
+    )
+
+
+def _change(
+    state: ControllerState,
+    topic: TopicImage,
+    proposal: AlterPartitionRequestPartitionData,
+    isr: list[int],
+    defaults: TopicSettings,
+) -> PartitionChangeRecord | None:
+    partition = topic.partitions[proposal.partition_index]
+    target = PartitionTarget(partition)
+    target.isr = isr
+    target.recovery_state = proposal.leader_recovery_state
+    return change_partition(
+        topic.topic_id,
+        proposal.partition_index,
+        target,
+        may_lead=lambda replica: may_lead(state, partition, replica),
+        rules=state.partition_rules(topic, defaults),
+    )
+
+
+def _result(
+    index: int, partition: PartitionImage, record: PartitionChangeRecord | None, asked_by: int
+) -> AlterPartitionResponsePartitionData:
+    if record is not None:
+        if record.leader not in (LEADER_UNCHANGED, asked_by):
+            # The change completes a reassignment that moves the leader: the old one learns the new
+            # state from the metadata.
+            return _refusal(index, ErrorCode.NEW_LEADER_ELECTED)
+        partition = merge_partition_change(partition, record)
+    return AlterPartitionResponsePartitionData(
+        partition_index=index,
+        leader_id=partition.leader,
+        leader_epoch=partition.leader_epoch,
+        isr=partition.isr,
+        leader_recovery_state=partition.leader_recovery_state,
+        partition_epoch=partition.partition_epoch,
+    )
+
+
+def _refusal(index: int, code: ErrorCode) -> AlterPartitionResponsePartitionData:
+    return AlterPartitionResponsePartitionData(partition_index=index, error_code=code)

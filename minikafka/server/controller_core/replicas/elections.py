@@ -1,0 +1,156 @@
+"""ElectLeaders (43): elect the preferred replica, or any by an unclean election (KIP-460).
+
+A partition that needs no election is answered ELECTION_NOT_NEEDED; it is left out when the request
+is for all partitions.
+
+Where nobody may lead, because every replica of a broker that is up lies in a log directory that is
+not there, an unclean election gives up what it held: the first of them begins anew, in another
+directory. Only who asks for it gets that, never the setting `unclean.leader.election.enable`: the
+disk may be back at the next start.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.elect_leaders import (
+    ElectLeadersRequest,
+    ElectLeadersResponse,
+    PartitionResult,
+    ReplicaElectionResult,
+)
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.replicas.leadership import may_lead
+from minikafka.server.controller_core.replicas.partition_change import (
+    Election,
+    PartitionTarget,
+    change_partition,
+)
+from minikafka.server.metadata.directory_ids import UNASSIGNED
+from minikafka.server.metadata.record_types import LEADER_UNCHANGED
+from minikafka.server.metadata.topic_image import NO_LEADER
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.metadata.topic_image import PartitionImage
+
+
+class ElectionType(IntEnum):
+    """PREFERRED: the first replica, if it is in sync. UNCLEAN: any, where nobody leads."""
+
+    PREFERRED = 0
+    UNCLEAN = 1
+
+
+def elect_leaders(
+    state: ControllerState, request: ElectLeadersRequest, context: ControllerRequestContext
+) -> Decision[ElectLeadersResponse]:
+    """Elections for the partitions asked for, or for all. KafkaError 42 for an unknown type."""
+    asked = request.topic_partitions
+    if asked is not None and not asked:
+        return Decision([], ElectLeadersResponse())
+    if request.election_type not in list(ElectionType):
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}"
+        )
+    elections = _Elections(state, ElectionType(request.election_type))
+    if asked is None:
+        results = [
+            elections.of_topic(topic.name, topic.partitions, only_needed=True)
+            for topic in state.image.topics.values()
+        ]
+    else:
+        results = [elections.of_topic(topic.topic, topic.partitions) for topic in asked]
+    response = ElectLeadersResponse(replica_election_results=results)
+    return Decision(elections.records, response, atomic=False)
+
+
+_ELECTIONS = {
+    ElectionType.PREFERRED: Election.PREFERRED,
+    ElectionType.UNCLEAN: Election.UNCLEAN,
+}
+
+
+class _Elections:
+    """The elections of one request; `records` are what they come to."""
+
+    def __init__(self, state: ControllerState, kind: ElectionType) -> None:
+        self.records: list[MetadataRecord] = []
+        self._state = state
+        self._kind = kind
+        self._defaults = state.topic_defaults()
+        self._elected: set[tuple[str, int]] = set()
+
+    def of_topic(
+        self, topic: str, indexes: Iterable[int], *, only_needed: bool = False
+    ) -> ReplicaElectionResult:
+        results = []
+        for index in indexes:
+            result = PartitionResult(partition_id=index, error_message=None)
+            try:
+                self.records.append(self._elect(topic, index))
+            except KafkaError as error:
+                if only_needed and error.code is ErrorCode.ELECTION_NOT_NEEDED:
+                    continue
+                result.error_code, result.error_message = error.code, error.message
+            results.append(result)
+        return ReplicaElectionResult(topic=topic, partition_result=results)
+
+    def _elect(self, name: str, index: int) -> PartitionChangeRecord:
+        """Raises KafkaError: 3, 84 when nothing is to be done, 80 or 83 when nobody may lead."""
+        topic = self._state.image.topics.get(name)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such topic as {name}")
+        partition = topic.partitions.get(index)
+        if partition is None:
+            raise KafkaError(
+                ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such partition as {name}-{index}"
+            )
+        if (name, index) in self._elected or self._needs_no_election(partition):
+            raise KafkaError(ErrorCode.ELECTION_NOT_NEEDED)
+        target = PartitionTarget(partition)
+        begins_anew = None
+        if self._kind is ElectionType.UNCLEAN:
+            begins_anew = self._replica_to_begin_anew(partition)
+        if begins_anew is not None:
+            target.isr = [begins_anew]
+            target.directories = list(partition.directories)
+            target.directories[partition.replicas.index(begins_anew)] = UNASSIGNED
+        record = change_partition(
+            topic.topic_id,
+            index,
+            target,
+            may_lead=lambda replica: (
+                replica == begins_anew or may_lead(self._state, partition, replica)
+            ),
+            rules=self._state.partition_rules(topic, self._defaults),
+            election=_ELECTIONS[self._kind],
+        )
+        if record is None or record.leader in (NO_LEADER, LEADER_UNCHANGED):
+            raise KafkaError(
+                ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE
+                if self._kind is ElectionType.PREFERRED
+                else ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
+            )
+        self._elected.add((name, index))
+        return record
+
+    def _replica_to_begin_anew(self, partition: PartitionImage) -> int | None:
+        """The first whose broker is up, if the log directories of all such replicas are gone."""
+        state = self._state
+        active = [replica for replica in partition.replicas if state.is_active(replica)]
+        if not active or any(may_lead(state, partition, replica) for replica in active):
+            return None
+        return active[0]
+
+    def _needs_no_election(self, partition: PartitionImage) -> bool:
+        if self._kind is ElectionType.PREFERRED:
+            return partition.leader == partition.replicas[0]
+        return partition.leader != NO_LEADER

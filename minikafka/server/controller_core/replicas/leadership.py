@@ -1,0 +1,144 @@
+"""The partitions of the whole cluster when a broker or a directory comes or fails."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.controller_core.replicas.partition_change import (
+    PartitionTarget,
+    change_partition,
+)
+from minikafka.server.metadata.directory_ids import is_online_directory
+from minikafka.server.metadata.topic_image import NO_LEADER
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+    from uuid import UUID
+
+    from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
+    from minikafka.server.controller_core.replicas.partition_change import Election, PartitionRules
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
+
+
+def handle_broker_unfenced(state: ControllerState, broker_id: int) -> Iterator[MetadataRecord]:
+    """Elect leaders for partitions that have none, now that this broker is up."""
+    for topic, index, partition, rules in _affected_partitions(
+        state, lambda p: p.leader == NO_LEADER
+    ):
+
+        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
+            return (replica == broker_id or state.is_active(replica)) and is_directory_online(
+                state, partition, replica
+            )
+
+        record = change_partition(
+            topic.topic_id, index, PartitionTarget(partition), may_lead=is_electable, rules=rules
+        )
+        if record is not None:
+            yield record
+
+
+def leader_elections(
+    state: ControllerState,
+    is_affected: Callable[[PartitionImage], bool],
+    election: Election | None,
+) -> Iterator[PartitionChangeRecord]:
+    """The elections among these partitions that change something; `election` None: by the rules of
+    each topic.
+    """
+    for topic, index, partition, rules in _affected_partitions(state, is_affected):
+
+        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
+            return may_lead(state, partition, replica)
+
+        record = change_partition(
+            topic.topic_id,
+            index,
+            PartitionTarget(partition),
+            may_lead=is_electable,
+            rules=rules,
+            election=election,
+        )
+        if record is not None:
+            yield record
+
+
+def handle_broker_offline(
+    state: ControllerState, broker_id: int, *, unclean: bool = False
+) -> Iterator[MetadataRecord]:
+    """Take the broker out of every ISR and elect others for what it led.
+
+    `unclean` when it has come back after an unclean shutdown: it may have lost what it had not
+    flushed, so it leaves the eligible leader replicas, too.
+    """
+    return _handle_replicas_offline(
+        state,
+        broker_id,
+        lambda p: broker_id in p.isr or (unclean and broker_id in p.elr),
+        unclean_shutdown=broker_id if unclean else None,
+    )
+
+
+def handle_directories_offline(
+    state: ControllerState, broker_id: int, directories: Collection[UUID]
+) -> Iterator[MetadataRecord]:
+    """Take the broker out of the ISRs of the partitions in directories that have failed."""
+    return _handle_replicas_offline(
+        state,
+        broker_id,
+        lambda p: broker_id in p.isr and p.directory_of(broker_id) in directories,
+    )
+
+
+def _handle_replicas_offline(
+    state: ControllerState,
+    broker_id: int,
+    is_affected: Callable[[PartitionImage], bool],
+    unclean_shutdown: int | None = None,
+) -> Iterator[MetadataRecord]:
+    for topic, index, partition, rules in _affected_partitions(state, is_affected):
+
+        def is_electable(replica: int, partition: PartitionImage = partition) -> bool:
+            return replica != broker_id and may_lead(state, partition, replica)
+
+        target = PartitionTarget(partition)
+        target.isr = [replica for replica in partition.isr if replica != broker_id]
+        record = change_partition(
+            topic.topic_id,
+            index,
+            target,
+            may_lead=is_electable,
+            rules=rules,
+            unclean_shutdown=unclean_shutdown,
+        )
+        if record is not None:
+            yield record
+
+
+def may_lead(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
+    """Whether the broker of this replica is up and its directory online."""
+    return state.is_active(replica) and is_directory_online(state, partition, replica)
+
+
+def is_directory_online(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
+    """Whether the log directory that holds this replica is online."""
+    directory = partition.directory_of(replica)
+    if directory is None:
+        return True
+    return is_online_directory(directory, state.image.brokers[replica].log_dirs)
+
+
+def _affected_partitions(
+    state: ControllerState, is_affected: Callable[[PartitionImage], bool]
+) -> Iterator[tuple[TopicImage, int, PartitionImage, PartitionRules]]:
+    """The affected partitions with the rules of their topic, which are worked out once for each."""
+    defaults = state.topic_defaults()
+    for topic in state.image.topics.values():
+        rules: PartitionRules | None = None
+        for index, partition in topic.partitions.items():
+            if is_affected(partition):
+                if rules is None:
+                    rules = state.partition_rules(topic, defaults)
+                yield topic, index, partition, rules

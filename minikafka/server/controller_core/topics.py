@@ -1,0 +1,356 @@
+"""CreateTopics (19) and DeleteTopics (20).
+
+Each topic of a request fails by itself; the texts are Kafka's, as client logs show them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.create_topics import (
+    CreatableTopic,
+    CreatableTopicConfigs,
+    CreatableTopicResult,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+from minikafka.protocol.messages.delete_topics import (
+    DeletableTopicResult,
+    DeleteTopicsRequest,
+    DeleteTopicsResponse,
+    DeleteTopicState,
+)
+from minikafka.protocol.records.metadata.config_record import ConfigRecord
+from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
+from minikafka.protocol.records.metadata.topic_record import TopicRecord
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.server.controller_core.decision import Decision
+from minikafka.server.controller_core.partitions import (
+    RECORDS_PER_REQUEST,
+    assigned_partition,
+    check_assignment,
+    invalid_assignment,
+    partition_records,
+    placed_partitions,
+)
+from minikafka.server.controller_core.replicas.elr_safety import elr_records
+from minikafka.server.metadata.image import TOPIC_RESOURCE
+from minikafka.server.metadata.topic_names import METADATA_TOPIC, illegal_name_reason
+from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.describe import describe_new_topic
+from minikafka.server.settings.topic import validate_topic_configs
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from minikafka.server.controller_core.decision import ControllerRequestContext
+    from minikafka.server.controller_core.state import ControllerState
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.metadata.topic_image import PartitionImage, TopicImage
+    from minikafka.server.security.authorizer.caller import Caller
+
+DEFAULT = -1
+
+
+def create_topics(
+    state: ControllerState, request: CreateTopicsRequest, context: ControllerRequestContext
+) -> Decision[CreateTopicsResponse]:
+    """New topics. Answers come in the order asked for, duplicates and denied ones last."""
+    by_name: dict[str, list[CreatableTopic]] = {}
+    for topic in request.topics:
+        by_name.setdefault(topic.name, []).append(topic)
+    named_once = [asked[0] for asked in by_name.values() if len(asked) == 1]
+    refused = [
+        _refusal(name, _invalid_request("Duplicate topic name."))
+        for name, asked in by_name.items()
+        if len(asked) > 1
+    ]
+    allowed = []
+    for asked in named_once:
+        if _may_create(context.caller, asked.name):
+            allowed.append(asked)
+        else:
+            denial = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
+            refused.append(_refusal(asked.name, denial))
+    try:
+        _check_partition_count(state, allowed)
+        records, results = _new_topics(state, allowed, context)
+    except KafkaError as error:
+        records, results = [], [_refusal(asked.name, error) for asked in allowed]
+    results = [_as_shown_to(context.caller, result) for result in results]
+    if request.validate_only:
+        records = []
+    return Decision(records, CreateTopicsResponse(topics=results + refused))
+
+
+def _may_create(caller: Caller, name: str) -> bool:
+    return caller.may(Right.CREATE_IN_CLUSTER) or not caller.denial(Right.CREATE_TOPIC, name)
+
+
+def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
+    """Who may create a topic need not be allowed to see its configs (KIP-525)."""
+    if result.error_code or caller.may(Right.DESCRIBE_TOPIC_CONFIGS, result.name):
+        return result
+    return CreatableTopicResult(
+        name=result.name,
+        topic_id=result.topic_id,
+        error_message=None,
+        topic_config_error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    )
+
+
+def _check_partition_count(state: ControllerState, topics: list[CreatableTopic]) -> None:
+    """Checked before anything is placed: a request may ask for two billion partitions."""
+    count = 0
+    for asked in topics:
+        if asked.assignments:
+            count += len(asked.assignments)
+        elif asked.num_partitions == DEFAULT:
+            count += state.settings.num_partitions
+        else:
+            count += max(asked.num_partitions, 0)
+    if count > RECORDS_PER_REQUEST:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request."
+        )
+
+
+def _new_topics(
+    state: ControllerState, topics: list[CreatableTopic], context: ControllerRequestContext
+) -> tuple[list[MetadataRecord], list[CreatableTopicResult]]:
+    """Each topic fails by itself, unless there are too many records: then KafkaError for all."""
+    records: list[MetadataRecord] = []
+    results = []
+    # Describing the configs is most of the work, and many topics are often created with the same.
+    described: dict[tuple[tuple[str, str | None], ...], list[CreatableTopicConfigs]] = {}
+    for asked in topics:
+        try:
+            partitions = _new_topic(state, asked)
+            context.charge(len(partitions))
+        except KafkaError as error:
+            results.append(_refusal(asked.name, error))
+        else:
+            given = tuple((config.name, config.value) for config in asked.configs)
+            if given not in described:
+                described[given] = _describe_configs(state, given)
+            results.append(_created(state, asked, partitions, described[given]))
+            records += _topic_records(state, asked, results[-1], partitions)
+    if len(records) > RECORDS_PER_REQUEST:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
+        )
+    return records, results
+
+
+def _new_topic(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
+    """The partitions of the topic asked for; KafkaError if it may not exist."""
+    _check_name(state, asked.name)
+    configs = {config.name: config.value for config in asked.configs}
+    try:
+        validate_topic_configs(configs, state.settings)
+    except SettingError as error:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
+    if asked.assignments:
+        return _assigned(state, asked)
+    replication_factor = asked.replication_factor
+    if replication_factor != DEFAULT and replication_factor <= 0:
+        raise KafkaError(
+            ErrorCode.INVALID_REPLICATION_FACTOR,
+            "Replication factor must be larger than 0, or -1 to use the default value.",
+        )
+    count = asked.num_partitions
+    if count != DEFAULT and count <= 0:
+        raise KafkaError(
+            ErrorCode.INVALID_PARTITIONS,
+            "Number of partitions was set to an invalid non-positive value.",
+        )
+    if replication_factor == DEFAULT:
+        replication_factor = state.settings.default_replication_factor
+    if count == DEFAULT:
+        count = state.settings.num_partitions
+    return placed_partitions(state, count, replication_factor)
+
+
+def _check_name(state: ControllerState, name: str) -> None:
+    if name == METADATA_TOPIC:
+        raise _invalid_request(f"Creation of internal topic {METADATA_TOPIC} is prohibited.")
+    reason = illegal_name_reason(name)
+    if reason is not None:
+        raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)
+    if name in state.image.topics:
+        raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
+    other = state.colliding_topic(name)
+    if other is not None:
+        raise KafkaError(
+            ErrorCode.INVALID_TOPIC_EXCEPTION,
+            f"Topic '{name}' collides with existing topic: {other}",
+        )
+
+
+def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
+    """Partitions on the brokers that the request names."""
+    if asked.replication_factor != DEFAULT:
+        raise _invalid_request(
+            "A manual partition assignment was specified, but replication factor was not set to -1."
+        )
+    if asked.num_partitions != DEFAULT:
+        raise _invalid_request(
+            "A manual partition assignment was specified, but numPartitions was not set to -1."
+        )
+    partitions: dict[int, PartitionImage] = {}
+    replication_factor: int | None = None
+    for assignment in asked.assignments:
+        index = assignment.partition_index
+        if index in partitions:
+            raise invalid_assignment(
+                f"Found multiple manual partition assignments for partition {index}"
+            )
+        check_assignment(state, assignment.broker_ids, replication_factor)
+        replication_factor = len(assignment.broker_ids)
+        partitions[index] = assigned_partition(state, index, assignment.broker_ids)
+    if sorted(partitions) != list(range(len(partitions))):
+        raise invalid_assignment("partitions should be a consecutive 0-based integer sequence")
+    return [partitions[index] for index in range(len(partitions))]
+
+
+def _created(
+    state: ControllerState,
+    asked: CreatableTopic,
+    partitions: list[PartitionImage],
+    configs: list[CreatableTopicConfigs],
+) -> CreatableTopicResult:
+    return CreatableTopicResult(
+        name=asked.name,
+        topic_id=state.new_uuid(),
+        error_message=None,
+        num_partitions=len(partitions),
+        replication_factor=len(partitions[0].replicas),
+        configs=configs,
+    )
+
+
+def _describe_configs(
+    state: ControllerState, given: Iterable[tuple[str, str | None]]
+) -> list[CreatableTopicConfigs]:
+    image = state.image
+    described = describe_new_topic(
+        {name: value or "" for name, value in given},
+        state.settings,
+        image.broker_configs(state.settings.node_id),
+        image.cluster_configs,
+    )
+    return [
+        CreatableTopicConfigs(
+            name=entry.name,
+            value=entry.value,
+            read_only=entry.read_only,
+            config_source=entry.source,
+            is_sensitive=entry.sensitive,
+        )
+        for entry in described
+    ]
+
+
+def _topic_records(
+    state: ControllerState,
+    asked: CreatableTopic,
+    result: CreatableTopicResult,
+    partitions: list[PartitionImage],
+) -> Iterable[MetadataRecord]:
+    yield TopicRecord(name=asked.name, topic_id=result.topic_id)
+    changed = {config.name: config.value for config in asked.configs}
+    for name, value in changed.items():
+        yield ConfigRecord(
+            resource_type=TOPIC_RESOURCE, resource_name=asked.name, name=name, value=value
+        )
+    yield from elr_records(state, (TOPIC_RESOURCE, asked.name), changed)
+    yield from partition_records(state, result.topic_id, partitions)
+
+
+def delete_topics(
+    state: ControllerState, request: DeleteTopicsRequest, context: ControllerRequestContext
+) -> Decision[DeleteTopicsResponse]:
+    """Topics named (up to v5) or named or identified (v6) are removed, with their configs."""
+    if not state.settings.delete_topic_enable:
+        if context.version < 3:
+            raise _invalid_request("This version does not support topic deletion.")
+        raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED)
+    asked = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
+    records: list[MetadataRecord] = []
+    responses = []
+    # Thousands may be asked for at once: everything about the others is counted beforehand.
+    times = Counter((topic.name, topic.topic_id) for topic in asked)
+    named_once = {
+        name for (name, topic_id), count in times.items() if topic_id == ZERO_UUID and count == 1
+    }
+    identified = {topic.topic_id for topic in asked if topic.name is None}
+    for name, topic_id in times:
+        state_asked = DeleteTopicState(name=name, topic_id=topic_id)
+        result = DeletableTopicResult(name=state_asked.name, topic_id=state_asked.topic_id)
+        try:
+            _check_naming(state_asked, times[name, topic_id])
+            topic = _topic_to_delete(state, context.caller, result)
+            context.charge(len(topic.partitions))
+        except KafkaError as error:
+            result.error_code = error.code
+            result.error_message = error.message
+        else:
+            if state_asked.name is None and topic.name in named_once:
+                continue  # Refused below its name, and so not deleted at all.
+            result.name = topic.name
+            result.topic_id = topic.topic_id
+            if state_asked.name is not None and topic.topic_id in identified:
+                result.error_code = ErrorCode.INVALID_REQUEST
+                result.error_message = (
+                    "The provided topic name maps to an ID that was already supplied."
+                )
+            else:
+                records.append(RemoveTopicRecord(topic_id=topic.topic_id))
+        responses.append(result)
+    return Decision(records, DeleteTopicsResponse(responses=responses))
+
+
+def _check_naming(wanted: DeleteTopicState, times: int) -> None:
+    if wanted.name is None and wanted.topic_id == ZERO_UUID:
+        raise _invalid_request("Neither topic name nor id were specified.")
+    if wanted.name is not None and wanted.topic_id != ZERO_UUID:
+        raise _invalid_request("You may not specify both topic name and topic id.")
+    if times > 1:
+        what = "name" if wanted.name is not None else "id"
+        raise _invalid_request(f"Duplicate topic {what}.")
+
+
+def _topic_to_delete(
+    state: ControllerState, caller: Caller, result: DeletableTopicResult
+) -> TopicImage:
+    """The topic that `result` names; that gets its name if the caller may know it.
+
+    Who may not describe a name is not told whether it exists. Raises KafkaError 3, 29, 100.
+    """
+    may_delete_all = caller.may(Right.DELETE_IN_CLUSTER)
+    if result.name is None:
+        topic = state.image.topics_by_id.get(result.topic_id)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if caller.may(Right.DESCRIBE_TOPIC, topic.name):
+            result.name = topic.name
+    else:
+        if not may_delete_all:
+            caller.require(Right.DESCRIBE_TOPIC, result.name)
+        topic = state.image.topics.get(result.name)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    if not may_delete_all:
+        caller.require(Right.DELETE_TOPIC, topic.name)
+    return topic
+
+
+def _refusal(name: str, error: KafkaError) -> CreatableTopicResult:
+    return CreatableTopicResult(name=name, error_code=error.code, error_message=error.message)
+
+
+def _invalid_request(text: str) -> KafkaError:
+    return KafkaError(ErrorCode.INVALID_REQUEST, text)

@@ -1,0 +1,218 @@
+"""The log's lines on what the active controller changes, and at whose wish (docs/logging.md).
+
+They are made of a decision's records, so no command can change something untold. Passwords, keys
+and sensitive values never appear.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
+from minikafka.protocol.scram import SCRAM_BY_NUMBER
+from minikafka.server.metadata import record_types as types
+from minikafka.server.metadata.image import (
+    BROKER_RESOURCE,
+    CLIENT_METRICS_RESOURCE,
+    GROUP_RESOURCE,
+    NO_LEADER,
+    TOPIC_RESOURCE,
+)
+from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
+from minikafka.server.settings.describe import is_sensitive
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage
+
+logger = logging.getLogger("minikafka.changes")
+
+Line = tuple[Any, ...]
+"""A template and its arguments."""
+
+PARTITIONS_NAMED: Final = 10
+"""Of one decision; the others are counted."""
+_RESOURCES: Final = {
+    TOPIC_RESOURCE: "topic",
+    BROKER_RESOURCE: "broker",
+    CLIENT_METRICS_RESOURCE: "client metrics",
+    GROUP_RESOURCE: "group",
+}
+_UNCLEAN: Final = 1
+"""The leader recovery state after an unclean election."""
+
+
+def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]:
+    """A line for each change; `image` is the state before the records."""
+    if not records or not logger.isEnabledFor(logging.INFO):
+        return []
+    by_type: dict[int, list[Any]] = defaultdict(list)
+    for record in records:
+        by_type[record.api_key].append(record)
+    return [
+        *_new_partitions(image, by_type.pop(types.TOPIC, []), by_type.pop(types.PARTITION, [])),
+        *_configs(image, by_type.pop(types.CONFIG, [])),
+        *filter(None, (_other(image, each) for same in by_type.values() for each in same)),
+        *_partition_changes(image, by_type[types.PARTITION_CHANGE]),
+    ]
+
+
+def log_changes(lines: Sequence[Line], cause: str) -> None:
+    """The records have been written; `cause` ends each line."""
+    for template, *arguments in lines:
+        logger.info(template + "; %s", *arguments, cause)  # one kind for each template
+
+
+def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
+    """Who has asked, and by which API."""
+    api = type(request).__name__.removesuffix("Request")
+    if caller is THIS_NODE:
+        return f"by this node ({api})"
+    return f"by {caller.principal} from {caller.host}, client {client_id} ({api})"
+
+
+def periodic_cause(records: Sequence[Any]) -> str:
+    """Why the controller has decided this without being asked."""
+    for record in records:
+        if record.api_key == types.BROKER_REGISTRATION_CHANGE:
+            return f"broker {record.broker_id} has timed out (broker.session.timeout.ms)"
+    return "by the controller's periodic check"
+
+
+def _new_partitions(
+    image: MetadataImage, topics: Sequence[Any], partitions: Sequence[Any]
+) -> Iterator[Line]:
+    created = {topic.topic_id: topic.name for topic in topics}
+    by_topic: dict[UUID, list[Any]] = defaultdict(list)
+    for partition in partitions:
+        by_topic[partition.topic_id].append(partition)
+    for topic_id, added in by_topic.items():
+        if topic_id in created:
+            line = "topic %s is created with %d partitions, replication factor %d"
+            yield line, created[topic_id], len(added), len(added[0].replicas)
+        else:
+            topic = image.topics_by_id[topic_id]
+            count = len(topic.partitions)
+            yield "topic %s grows from %d to %d partitions", topic.name, count, count + len(added)
+
+
+def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
+    changes: dict[tuple[int, str], list[str]] = defaultdict(list)
+    for record in records:
+        resource, key = (record.resource_type, record.resource_name), record.name
+        before = image.config(*resource).get(key)
+        if record.value is None:
+            change = f"{key} is unset"
+        elif record.resource_type == BROKER_RESOURCE and is_sensitive(key):
+            change = f"{key}=[hidden]"
+        else:
+            change = f"{key}={record.value}" + ("" if before is None else f" (was {before})")
+        changes[resource].append(change)
+    for (kind, name), changed in changes.items():
+        line = "configs of %s %s are changed: %s"
+        yield line, _RESOURCES.get(kind, kind), name or "<default>", ", ".join(changed)
+
+
+def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
+    """What may lose records or stops a partition is named first."""
+    told = [each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)]
+    told.sort(key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER))
+    for record in told[:PARTITIONS_NAMED]:
+        topic = image.topics_by_id[record.topic_id]
+        if changes := ", ".join(_differences(topic.partitions[record.partition_id], record)):
+            yield "partition %s-%d: %s", topic.name, record.partition_id, changes
+    if others := told[PARTITIONS_NAMED:]:
+        yield (
+            "%d more partitions change: %d get a leader, %d of them unclean, %d have none, "
+            "%d get another ISR",
+            len(others),
+            sum(each.leader >= 0 for each in others),
+            sum(each.leader_recovery_state == _UNCLEAN for each in others),
+            sum(each.leader == NO_LEADER for each in others),
+            sum(each.isr is not None for each in others),
+        )
+
+
+def _has_lists(record: Any) -> bool:
+    return record.isr is not None or record.replicas is not None or bool(record.removing_replicas)
+
+
+def _differences(before: PartitionImage, record: Any) -> Iterator[str]:
+    if record.leader not in (types.LEADER_UNCHANGED, before.leader):
+        old, new = (
+            "none" if each == NO_LEADER else each for each in (before.leader, record.leader)
+        )
+        yield f"leader {old} -> {new} in epoch {before.leader_epoch + 1}"
+    if record.leader_recovery_state == _UNCLEAN:
+        yield "by an unclean election, which may lose records"
+    if record.isr is not None:
+        yield f"ISR {before.isr} -> {record.isr}"
+    if record.replicas is not None:
+        yield f"replicas {before.replicas} -> {record.replicas}"
+    if record.removing_replicas:
+        yield f"to be removed {record.removing_replicas}"
+
+
+def _other(image: MetadataImage, record: Any) -> Line | None:
+    match record.api_key:
+        case types.REMOVE_TOPIC:
+            topic = image.topics_by_id[record.topic_id]
+            return "topic %s is deleted with its %d partitions", topic.name, len(topic.partitions)
+        case types.FEATURE_LEVEL:
+            return "feature %s is set to level %d", record.name, record.feature_level
+        case types.CLIENT_QUOTA:
+            entity = (f"{e.entity_type}={e.entity_name or '<default>'}" for e in record.entity)
+            value = "none" if record.remove else record.value
+            return "quota %s of %s is set to %s", record.key, ",".join(entity), value
+        case _:
+            return _of_brokers(record) or _of_rights(image, record)
+
+
+def _of_brokers(record: Any) -> Line | None:
+    match record.api_key:
+        case types.REGISTER_BROKER:
+            return "broker %d is registered in epoch %d", record.broker_id, record.broker_epoch
+        case types.UNREGISTER_BROKER:
+            return "broker %d is unregistered", record.broker_id
+        case types.BROKER_REGISTRATION_CHANGE if record.fenced:
+            return (
+                "broker %d is %s",
+                record.broker_id,
+                "fenced" if record.fenced > 0 else "unfenced",
+            )
+        case types.BROKER_REGISTRATION_CHANGE if record.in_controlled_shutdown:
+            return "broker %d begins a controlled shutdown", record.broker_id
+        case _:
+            return None
+
+
+def _of_rights(image: MetadataImage, record: Any) -> Line | None:
+    match record.api_key:
+        case types.ACCESS_CONTROL_ENTRY:
+            return "ACL is created: %s", _acl(record)
+        case types.REMOVE_ACCESS_CONTROL_ENTRY:
+            return "ACL is deleted: %s", _acl(image.acls[record.id])
+        case types.USER_SCRAM_CREDENTIAL | types.REMOVE_USER_SCRAM_CREDENTIAL:
+            what = "set" if record.api_key == types.USER_SCRAM_CREDENTIAL else "deleted"
+            mechanism = SCRAM_BY_NUMBER[record.mechanism].name
+            return "the %s credential of user %s is %s", mechanism, record.name, what
+        case types.DELEGATION_TOKEN:
+            what = "renewed" if record.token_id in image.delegation_tokens else "created"
+            return "a delegation token of %s is %s", record.owner, what
+        case types.REMOVE_DELEGATION_TOKEN:
+            return "a delegation token of %s ends", image.delegation_tokens[record.token_id].owner
+        case _:
+            return None
+
+
+def _acl(acl: Any) -> str:
+    return (
+        f"{PermissionType(acl.permission_type).name} {acl.principal} from {acl.host} to "
+        f"{AclOperation(acl.operation).name} on {ResourceType(acl.resource_type).name} "
+        f"{acl.resource_name} ({PatternType(acl.pattern_type).name})"
+    )

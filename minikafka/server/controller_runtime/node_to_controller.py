@@ -1,0 +1,123 @@
+"""Requests to the active controller, in this process or over the network.
+
+A request that meets no active controller, or whose connection breaks, is sent again until its own
+timeout: a change of controllers is a pause, not an error. So a request may be decided twice, and
+the second time meet the result of the first (TOPIC_ALREADY_EXISTS), as in Kafka.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from minikafka.channel.backoff import Backoff
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.controller_core.commands import timeout_ms
+from minikafka.server.controller_runtime.remote import RemoteController
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.controller_runtime.quorum_controller import QuorumController
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.security.authorizer.caller import Caller
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.controller")
+
+RETRY_LIMIT_S = 60.0
+"""How long a request is retried that has no timeout of its own, or a longer one."""
+_FIRST_BACKOFF_MS = 20
+_LAST_BACKOFF_MS = 500
+
+
+class NodeToControllerChannel:
+    """Kafka's NodeToControllerChannelManager and ForwardingManager in one.
+
+    `own` is the controller in this process, if there is one.
+    """
+
+    def __init__(
+        self,
+        *,
+        own: QuorumController | None,
+        quorum: RaftManager,
+        settings: BrokerSettings,
+        random: Random,
+    ) -> None:
+        self._own = own
+        self._quorum = quorum
+        self._settings = settings
+        self._random = random
+        self._remote: RemoteController | None = None
+        self._leader_change = asyncio.Event()
+        self._is_closed = False
+        quorum.on_leader_change(lambda leader_id, epoch: self._leader_changed())
+
+    async def handle(
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
+    ) -> Message:
+        """The active controller's response. `caller`: the client who asks; None: this node.
+
+        KafkaError when it refuses the request as a whole, REQUEST_TIMED_OUT when no controller has
+        answered in time, NOT_CONTROLLER once this node stops.
+        """
+        try:
+            async with asyncio.timeout(_limit_s(request)):
+                return await self._retry_until_answered(request, version, client_id, caller)
+        except TimeoutError:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT) from None
+
+    def close(self) -> None:
+        """Refuse what waits for a controller, and all that comes."""
+        self._is_closed = True
+        if self._remote is not None:
+            self._remote.close()
+        self._leader_changed()
+
+    def _leader_changed(self) -> None:
+        self._leader_change.set()  # wakes all that wait now, and none that begin to wait later
+        self._leader_change.clear()
+
+    async def _retry_until_answered(
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None
+    ) -> Message:
+        backoff = Backoff(self._random, _FIRST_BACKOFF_MS, _LAST_BACKOFF_MS)
+        while True:
+            try:
+                return await self._try(request, version, client_id, caller)
+            except KafkaError as error:
+                if error.code is not ErrorCode.NOT_CONTROLLER or self._is_closed:
+                    raise
+                _LOG.debug("%s: %s", type(request).__name__, error)
+            except ChannelError as error:
+                if self._is_closed:
+                    raise KafkaError(ErrorCode.NOT_CONTROLLER) from error
+                _LOG.debug("%s: %s", type(request).__name__, error)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(backoff.next_delay_s()):
+                    await self._leader_change.wait()
+
+    async def _try(
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None
+    ) -> Message:
+        if self._own is not None and self._quorum.is_leader:
+            return await self._own.handle(request, version, client_id, caller)
+        remote = self._remote
+        if remote is None:
+            remote = self._remote = RemoteController(self._quorum, self._settings)
+            if self._is_closed:
+                remote.close()
+        if caller is not None:
+            return await remote.forward(request, version, client_id, caller)
+        return await remote.send(request, version)
+
+
+def _limit_s(request: Message) -> float:
+    """The request's own time-out. One of no time at all is the controller's to judge."""
+    limit_ms = timeout_ms(request) or 0
+    return min(limit_ms / 1000, RETRY_LIMIT_S) if limit_ms > 0 else RETRY_LIMIT_S

@@ -1,0 +1,238 @@
+"""Hosts the controller: decide, append, answer when committed (Kafka's QuorumController).
+
+Commands are decided one after another on the event loop, each on what those before it appended. A
+response leaves when its records are committed and in this node's image. One without records waits
+for all that was appended before, for it may tell of that.
+
+It is active from its election until it is deposed, and refuses every request at other times.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.tasks import fail_with
+from minikafka.server.controller_core.commands import COMMANDS, require_rights, timeout_ms
+from minikafka.server.controller_core.decision import ControllerRequestContext
+from minikafka.server.controller_runtime.change_log import (
+    cause_of,
+    describe_changes,
+    log_changes,
+    periodic_cause,
+)
+from minikafka.server.quotas.lookup import CONTROLLER_MUTATION_RATE
+from minikafka.server.quotas.meters import Meters
+from minikafka.server.quotas.mutations import STRICT_SINCE, MutationQuota
+from minikafka.server.quotas.rates import TokenBucket, Window
+from minikafka.server.raft_runtime.storage import StorageError, read_bootstrap
+from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.protocol.types import Message
+    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.controller_core.controller import ClusterController
+    from minikafka.server.controller_core.decision import Decision
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.raft_runtime.storage import Storage
+
+_LOG = logging.getLogger("minikafka.controller")
+
+ACTIVATE_TASK = "take over as active controller"
+MAX_WAIT_S = 0.5
+"""The longest wait between two looks at the periodic tasks: requests change when they are due."""
+_MIN_WAIT_S = 0.01
+RECORDS_PER_BATCH = 10_000
+"""A larger decision is split into several batches, unless it is atomic."""
+
+
+class QuorumController:
+    """Hosts the controller on the quorum's log; `handle` decides while it is the active one.
+
+    What it cannot live with ends the task `ACTIVATE_TASK` of `scope`.
+    """
+
+    def __init__(
+        self,
+        controller: ClusterController,
+        quorum: RaftManager,
+        storage: Storage,
+        disk: Disk,
+        scope: Scope,
+    ) -> None:
+        self._controller = controller
+        self._quorum = quorum
+        self._storage = storage
+        self._disk = disk
+        self._scope = scope
+        settings = controller.state.settings
+        sample_ms = settings.controller_quota_window_size_seconds * 1000
+        window = Window(settings.controller_quota_window_num, sample_ms)
+        self.mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
+        self._is_active = False
+        self._activation_offset = -1
+        # Broker id -> broker epoch of processes that have ended, also while another node led.
+        self.dead_brokers: Mapping[int, int] = {}
+        self._periodic_tasks: asyncio.Task[None] | None = None
+        controller.state.can_upgrade_kraft_version = lambda level: (
+            quorum.node.can_upgrade_kraft_version(level)
+        )
+        quorum.on_elected(self._activate)
+        quorum.on_deposed(self._deactivate)
+
+    # -- taking over and letting go ---------------------------------------------------------------
+
+    def _activate(self, epoch: int) -> None:
+        """All of the log has been replayed; a new log gets its first records."""
+        try:
+            bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
+            self._append(
+                self._controller.activate(bootstrap, self._now_ms()), "by the first controller"
+            )
+        except (KafkaError, OSError, StorageError) as error:
+            self._scope.spawn(fail_with(error), ACTIVATE_TASK)
+            return
+        _LOG.info("active controller in epoch %d", epoch)
+        self._is_active = True
+        self._activation_offset = self._quorum.log_end_offset - 1
+        for broker_id, broker_epoch in self.dead_brokers.items():
+            self.fence_dead_broker(broker_id, broker_epoch)
+        self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
+
+    def _deactivate(self, epoch: int) -> None:
+        _LOG.info("no longer the active controller of epoch %d", epoch)
+        self._is_active = False
+        if self._periodic_tasks is not None:
+            self._periodic_tasks.cancel()
+            self._periodic_tasks = None
+
+    def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> None:
+        """The process of this epoch has ended: fence it now."""
+        if self._is_active:
+            decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
+            self._try_append(decision, f"the process of broker {broker_id} has ended")
+
+    async def _run_periodic_tasks(self) -> None:
+        controller = self._controller
+        while True:
+            has_other_nodes = self._has_other_nodes()
+            due_ms = controller.next_due_ms(has_other_nodes=has_other_nodes) - self._now_ms()
+            await asyncio.sleep(min(max(due_ms / 1000, _MIN_WAIT_S), MAX_WAIT_S))
+            is_more = True
+            while is_more:
+                decision = controller.run_periodic_tasks(
+                    self._now_ms(),
+                    has_other_nodes=has_other_nodes,
+                    wall_ms=self._quorum.wall_clock.now_ms(),
+                )
+                is_more = decision.response
+                if not self._try_append(decision, periodic_cause(decision.records)):
+                    await asyncio.sleep(MAX_WAIT_S)
+                    break
+
+    def _has_other_nodes(self) -> bool:
+        """Whether the quorum has other voters, or brokers that only follow it."""
+        own_id = self._quorum.node_id
+        others = (broker_id for broker_id in self._controller.image.brokers if broker_id != own_id)
+        return len(self._quorum.node.voters) > 1 or next(others, None) is not None
+
+    def _try_append(self, decision: Decision[Any], cause: str) -> bool:
+        """Append what no request has asked for; False: it failed, and is decided anew later."""
+        try:
+            if decision.records:
+                self._append(decision, cause)
+        except KafkaError as error:
+            _LOG.warning("the periodic tasks are put off: %s", error)
+            return False
+        return True
+
+    # -- deciding ---------------------------------------------------------------------------------
+
+    async def handle(
+        self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
+    ) -> Message:
+        """Decide `request`; the response, once what was decided is committed and applied here.
+
+        It goes by the rights of `caller`; None is this node. KafkaError: the request is refused as
+        a whole, NOT_CONTROLLER (41) when this node does not lead, REQUEST_TIMED_OUT (7) when its
+        own time-out is over first (it may still happen).
+        """
+        caller = caller or THIS_NODE
+        is_new = self._is_active and self._quorum.image.offset < self._activation_offset
+        if is_new and caller.acl_generation is not None:
+            # Rights go by the committed ACLs, and a new leader learns only now what is committed.
+            await self._quorum.committed(self._quorum.log_end_offset - 1)
+        if request.api_key in COMMANDS:
+            require_rights(request, caller)
+        if not (self._is_active and self._quorum.is_leader):
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller())
+        limit_ms = timeout_ms(request)
+        if limit_ms is not None and limit_ms <= 0:
+            # As Kafka does: no time at all is over before the request is looked at.
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT)
+        if request.api_key not in COMMANDS:
+            return await self._quorum.serve(request, version)
+        quota = self._mutation_quota(request, version, client_id, caller)
+        wall_ms = self._quorum.wall_clock.now_ms()
+        context = ControllerRequestContext(version, self._now_ms(), caller, quota, wall_ms)
+        decision = self._controller.decide(request, context)
+        try:
+            offset = self._append(decision, cause_of(request, client_id, caller))
+        except OSError as error:  # this node ends with its metadata log
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller()) from error
+        await self._committed(offset, limit_ms)
+        if quota is not None:
+            charged: Any = decision.response  # every API that is charged has the field
+            charged.throttle_time_ms = quota.throttle_time_ms(self._now_ms())
+        return decision.response
+
+    def _mutation_quota(
+        self, request: Message, version: int, client_id: str | None, caller: Caller
+    ) -> MutationQuota | None:
+        if request.api_key not in STRICT_SINCE or caller is THIS_NODE:
+            return None
+        quotas, now_ms = self._controller.image.client_quotas, self._now_ms()
+        found = self.mutations.of(quotas, caller.principal.name, client_id or "", now_ms)
+        is_strict = version >= STRICT_SINCE[request.api_key]
+        return None if found is None else MutationQuota(*found, now_ms, is_strict=is_strict)
+
+    def _active_controller(self) -> str:
+        leader_id = self._quorum.leader_id
+        if leader_id < 0 or leader_id == self._quorum.node_id:
+            return "No controller appears to be active."
+        return f"The active controller appears to be node {leader_id}."
+
+    def _append(self, decision: Decision[Any], cause: str) -> int:
+        """Append and log the decision's records; the offset whose commit releases the response."""
+        lines = describe_changes(self._controller.image, decision.records)
+        offset = self._write(decision)
+        log_changes(lines, cause)
+        return offset
+
+    def _write(self, decision: Decision[Any]) -> int:
+        records = decision.records
+        if decision.kraft_version is not None:
+            if records:
+                self._quorum.append(records)
+            return self._quorum.upgrade_kraft_version(decision.kraft_version)
+        if decision.atomic or len(records) <= RECORDS_PER_BATCH:
+            return self._quorum.append(records) if records else self._quorum.log_end_offset - 1
+        last_offset = -1
+        for start in range(0, len(records), RECORDS_PER_BATCH):
+            last_offset = self._quorum.append(records[start : start + RECORDS_PER_BATCH])
+        return last_offset
+
+    async def _committed(self, offset: int, limit_ms: int | None) -> None:
+        try:
+            async with asyncio.timeout(None if limit_ms is None else limit_ms / 1000):
+                await self._quorum.committed(offset)
+        except TimeoutError:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT) from None
+
+    def _now_ms(self) -> int:
+        return int(asyncio.get_running_loop().time() * 1000)

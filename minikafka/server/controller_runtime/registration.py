@@ -1,0 +1,69 @@
+"""Registers this controller with the active one: its listeners and features (KIP-919)."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.controller_registration import (
+    ControllerRegistrationRequest,
+    Feature,
+    Listener,
+)
+from minikafka.server.metadata.features import SUPPORTED
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from uuid import UUID
+
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.network.listeners import Endpoint
+
+_LOG = logging.getLogger("minikafka.controller")
+
+SECURITY_PROTOCOLS = {"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
+
+_VERSION = 0
+_RETRY_S = 1.0
+_TRY_AGAIN = (
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.KAFKA_STORAGE_ERROR,
+    ErrorCode.UNSUPPORTED_VERSION,
+)
+"""The active controller's disk may get room, and the cluster's metadata may be upgraded."""
+
+
+async def register_controller(
+    controller: NodeToControllerChannel,
+    node_id: int,
+    incarnation_id: UUID,
+    endpoints: Sequence[Endpoint],
+) -> None:
+    """Retry until this controller is registered or the node stops."""
+    request = ControllerRegistrationRequest(
+        controller_id=node_id,
+        incarnation_id=incarnation_id,
+        listeners=[
+            Listener(
+                name=name, host=host, port=port, security_protocol=SECURITY_PROTOCOLS[protocol]
+            )
+            for name, host, port, protocol in endpoints
+        ],
+        features=[
+            Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
+            for name, (lowest, highest) in SUPPORTED.items()
+        ],
+    )
+    while True:
+        try:
+            await controller.handle(request, _VERSION, None)
+            return
+        except KafkaError as error:
+            if error.code is ErrorCode.NOT_CONTROLLER:
+                return  # what the channel says once it is closed
+            if error.code not in _TRY_AGAIN:
+                raise
+            _LOG.info("this controller is not registered yet: %s", error)
+        await asyncio.sleep(_RETRY_S)

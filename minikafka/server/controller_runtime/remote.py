@@ -1,0 +1,107 @@
+"""The active controller in another process: this node's own requests, and forwarded ones.
+
+A client's request is forwarded as it is in an Envelope (KIP-590), with the client's principal and
+address; this node's own requests are sent directly.
+"""
+
+from __future__ import annotations
+
+import logging
+import socket
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import (
+    ApiKey,
+    request_header_version,
+    response_class,
+    response_header_version,
+)
+from minikafka.protocol.codec import decode, encode
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.headers import RequestHeader, ResponseHeader
+from minikafka.protocol.messages.default_principal_data import DefaultPrincipalData
+from minikafka.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from minikafka.server.controller_runtime.connection import ControllerConnection
+
+if TYPE_CHECKING:
+    from minikafka.protocol.types import Message
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.security.authorizer.caller import Caller
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.controller")
+
+_LIFECYCLE: Final = frozenset(
+    {ApiKey.BROKER_REGISTRATION, ApiKey.BROKER_HEARTBEAT, ApiKey.CONTROLLER_REGISTRATION}
+)
+"""They have a connection of their own: a heartbeat must not wait behind a client's request."""
+_PRINCIPAL_VERSION: Final = b"\0\0"
+_MAPPED_IPV4: Final = "::ffff:"
+_CORRELATION_IDS: Final = 1 << 31
+
+
+class RemoteController:
+    """ChannelError when it cannot be reached, KafkaError when it refuses a request as a whole."""
+
+    def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
+        timeout_s = settings.controller_socket_timeout_ms / 1000
+        self._lifecycle = ControllerConnection(quorum, timeout_s)
+        self._others = ControllerConnection(quorum, timeout_s)
+        self._correlation_id = 0
+
+    def close(self) -> None:
+        """Close both connections for good."""
+        self._lifecycle.close()
+        self._others.close()
+
+    async def send(self, request: Message, version: int) -> Message:
+        """The response to a request of this node's own, in `version` or the highest below it."""
+        key = ApiKey(request.api_key)
+        channel = self._lifecycle if key in _LIFECYCLE else self._others
+        response: Any = await channel.call(request, response_class(key), version)
+        code = getattr(response, "error_code", 0)
+        if code:
+            raise KafkaError(error_code(code), getattr(response, "error_message", None) or "")
+        if key is ApiKey.CREATE_TOPICS and any(
+            topic.error_code == ErrorCode.NOT_CONTROLLER for topic in response.topics
+        ):
+            raise KafkaError(ErrorCode.NOT_CONTROLLER)
+        return response  # type: ignore[no-any-return]  # its class is only known by its key
+
+    async def forward(
+        self, request: Message, version: int, client_id: str | None, caller: Caller
+    ) -> Message:
+        """The response to a client's request, errors included."""
+        key = ApiKey(request.api_key)
+        self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
+        header = RequestHeader(
+            request_api_key=key,
+            request_api_version=version,
+            correlation_id=self._correlation_id,
+            client_id=client_id,
+        )
+        data = encode(header, request_header_version(key, version)) + encode(request, version)
+        principal = DefaultPrincipalData(**caller.principal._asdict())
+        envelope = EnvelopeRequest(
+            request_data=data,
+            request_principal=_PRINCIPAL_VERSION + encode(principal, 0),
+            client_host_address=_packed(caller.host),
+        )
+        answer = await self._others.call(envelope, EnvelopeResponse, 0)
+        if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            # No right of the client's would help.
+            _LOG.error("%s was not forwarded: this node lacks CLUSTER_ACTION", key.name)
+            raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
+        if answer.error_code:
+            raise KafkaError(error_code(answer.error_code))
+        inside = answer.response_data
+        assert inside is not None, "an envelope without an error has an answer"
+        _, position = decode(ResponseHeader, response_header_version(key, version), inside)
+        return decode(response_class(key), version, inside, position)[0]
+
+
+def _packed(host: str) -> bytes:
+    """The bytes of an address; a scope (`fe80::1%eth0`) means nothing to others."""
+    plain = host.partition("%")[0].removeprefix(_MAPPED_IPV4)
+    family = socket.AF_INET6 if ":" in plain else socket.AF_INET
+    return socket.inet_pton(family, plain)

@@ -1,0 +1,89 @@
+"""The controller of a node: its listeners, what decides, and the watch over the brokers."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from minikafka.runtime.entropy import random_uuid
+from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
+from minikafka.server.controller_runtime.liveness import BrokerLiveness
+from minikafka.server.controller_runtime.quorum_controller import QuorumController
+from minikafka.server.controller_runtime.registration import register_controller
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.network.listeners import Listeners
+from minikafka.server.raft_runtime.waiting import ELECTION_S
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.broker_services.node_services import ControllerServices
+    from minikafka.server.controller_core.controller import ClusterController
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.raft_runtime.storage import Storage
+    from minikafka.server.security.node import NodeSecurity
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class ControllerServer:
+    """Answers before there is a leader, and also on a node that is no broker."""
+
+    def __init__(
+        self,
+        controller: ClusterController,
+        quorum: RaftManager,
+        *,
+        settings: BrokerSettings,
+        security: NodeSecurity,
+        storage: Storage,
+        disk: Disk,
+        scope: Scope,
+    ) -> None:
+        self._settings = settings
+        self._quorum = quorum
+        self._scope = scope
+        self.controller = QuorumController(controller, quorum, storage, disk, scope)
+        self.listeners = Listeners(settings, security)
+        self.listeners.descriptor_quota.is_beside_broker = settings.is_broker
+        self._liveness = BrokerLiveness(
+            node_id=settings.node_id,
+            listener_name=settings.inter_broker_listener_name,
+            scope=scope,
+            on_dead=self.controller.fence_dead_broker,
+        )
+        self.controller.dead_brokers = self._liveness.dead_brokers
+        quorum.on_publish(self._liveness.publish)
+
+    async def start(
+        self, services: ControllerServices, channel: NodeToControllerChannel, random: Random
+    ) -> None:
+        """Take the ports, take part in the quorum, then let others in; registration follows when
+        there is a leader.
+        """
+        await self.listeners.take_ports(self._settings.controller_listeners())
+        endpoints = self.listeners.of_controller()
+        await self._quorum.start([endpoint[:3] for endpoint in endpoints])
+        self._liveness.begin(self._quorum.image)
+        await self.listeners.accept(Dispatcher(services, SERVED_BY_CONTROLLER).serve)
+        registration = register_controller(
+            channel, self._settings.node_id, random_uuid(random), endpoints
+        )
+        self._scope.spawn(registration, "register this controller")
+
+
+async def wait_for_leader(quorum: RaftManager) -> None:
+    """Wait until this node is in its quorum, so that one which must leave it has never "started".
+
+    Without a majority a controller starts all the same, as in Kafka: whoever starts voters one
+    after another waits for each.
+    """
+    is_known = asyncio.Event()
+    quorum.on_leader_change(lambda leader_id, epoch: is_known.set() if leader_id >= 0 else None)
+    if quorum.leader_id < 0 and await quorum.may_have_majority():
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ELECTION_S):
+                await is_known.wait()

@@ -1,0 +1,44 @@
+"""`range`: each topic is cut into contiguous pieces, one for each subscriber, from scratch.
+
+Topics with as many partitions and the same subscribers are cut alike, so a member gets the same
+partitions of each: joins by key work within one member.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from uuid import UUID
+
+from minikafka.server.coordinators.group.assignors.model import (
+    Assignment,
+    SubscribedTopic,
+    Subscriber,
+)
+
+NAME = "range"
+
+
+def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, SubscribedTopic]) -> Assignment:
+    """Static members come first, by instance id, then dynamic ones by member id; the first ones of
+    a topic get one partition more where it does not divide evenly."""
+    assignment: Assignment = {subscriber.member_id: {} for subscriber in subscribers}
+    members_by_topic: dict[UUID, list[str]] = {}
+    for subscriber in sorted(subscribers, key=_order):
+        for topic_id in subscriber.topic_ids:
+            members_by_topic.setdefault(topic_id, []).append(subscriber.member_id)
+    for topic_id, members in members_by_topic.items():
+        if topic_id not in topics:
+            continue
+        each, members_with_one_more = divmod(topics[topic_id].partition_count, len(members))
+        start = 0
+        for number, member_id in enumerate(members):
+            end = start + each + (number < members_with_one_more)
+            if end > start:
+                assignment[member_id][topic_id] = list(range(start, end))
+            start = end
+    return assignment
+
+
+def _order(subscriber: Subscriber) -> tuple[bool, str]:
+    instance_id = subscriber.instance_id
+    return (instance_id is None, subscriber.member_id if instance_id is None else instance_id)

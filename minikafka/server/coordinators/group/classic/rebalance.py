@@ -1,0 +1,193 @@
+"""The rebalance of a classic group: wait until all have joined, then begin the next generation.
+
+A JoinGroup is answered when all members have joined or the rebalance timeout is over, a SyncGroup
+when the leader has sent the assignment.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.join_group import JoinGroupResponse, JoinGroupResponseMember
+from minikafka.protocol.messages.sync_group import SyncGroupResponse
+from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group.classic.group import GroupState
+from minikafka.server.coordinators.group.log_lines import REBALANCE_TIMED_OUT
+from minikafka.server.coordinators.group.state import JOIN, SYNC
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.classic.group import ClassicGroup
+    from minikafka.server.coordinators.group.classic.member import Member
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def prepare_rebalance_or_complete_join(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    """Somebody came, left or changed: begin a rebalance, or see whether the one in progress ends.
+
+    The first rebalance of an empty group ends by time only: it waits for more members.
+    """
+    if not group.is_preparing:
+        prepare(state, group, decision, now)
+    elif group.has_all_members_joined and not group.is_initial_rebalance:
+        complete_join(state, group, decision, now)
+
+
+def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime) -> None:
+    """Call all members to join: those that wait for an assignment at once, the others when they
+    send their next heartbeat.
+    """
+    if group.state is GroupState.COMPLETING_REBALANCE:
+        propagate_assignment_error(state, group, decision, now, ErrorCode.REBALANCE_IN_PROGRESS)
+    state.timer.cancel((SYNC, group.group_id))
+    first = group.state is GroupState.EMPTY
+    group.enter(GroupState.PREPARING_REBALANCE, now.wall_ms)
+    if not first:
+        _complete_or_wait(state, group, decision, now)
+        return
+    group.is_initial_rebalance = True
+    group.new_member_added = False
+    delay_ms = state.settings.group_initial_rebalance_delay_ms
+    if delay_ms == 0:
+        complete_join(state, group, decision, now)
+    else:
+        state.timer.schedule((JOIN, group.group_id), now.monotonic_ms + delay_ms)
+        group.remaining_delay_ms = max(group.rebalance_timeout_ms - delay_ms, 0)
+
+
+def expire_join(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    """The deadline for joining has passed; in a new group each joiner has earned another delay."""
+    if not group.is_preparing:
+        return
+    if group.is_initial_rebalance and group.new_member_added and group.remaining_delay_ms:
+        group.new_member_added = False
+        delay_ms = state.settings.group_initial_rebalance_delay_ms
+        state.timer.schedule(
+            (JOIN, group.group_id), now.monotonic_ms + min(delay_ms, group.remaining_delay_ms)
+        )
+        group.remaining_delay_ms = max(group.remaining_delay_ms - delay_ms, 0)
+        return
+    complete_join(state, group, decision, now)
+
+
+def _complete_or_wait(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    if group.has_all_members_joined:
+        complete_join(state, group, decision, now)
+    else:
+        state.timer.schedule((JOIN, group.group_id), now.monotonic_ms + group.rebalance_timeout_ms)
+
+
+def complete_join(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    """Begin the next generation with those that have joined.
+
+    Static members keep their place although they have not: they may be restarting.
+    """
+    state.timer.cancel((JOIN, group.group_id))
+    for member in list(group.members.values()):
+        if member.join_waiter is None and member.instance_id is None:
+            decision.log(REBALANCE_TIMED_OUT, group.group_id, member.member_id, member.client_host)
+            state.end_session(group, member.member_id)
+            group.remove(member.member_id)
+    if group.members and not _leader_has_joined(group):
+        # Only static members that are away: until their sessions end nobody can assign.
+        state.timer.schedule((JOIN, group.group_id), now.monotonic_ms + group.rebalance_timeout_ms)
+        return
+    group.begin_generation(now.wall_ms)
+    if not group.members:
+        decision.records.append(records.empty_group_metadata(group))
+        return
+    for member in group.members.values():
+        waiter = group.take_join(member)
+        if waiter is not None:
+            decision.answer(waiter, join_response(group, member))
+        member.is_new = False
+        state.extend_session(group, member, now.monotonic_ms)
+        group.pending_sync_members[member.member_id] = None
+    state.timer.schedule((SYNC, group.group_id), now.monotonic_ms + group.rebalance_timeout_ms)
+
+
+def _leader_has_joined(group: ClassicGroup) -> bool:
+    """Whether the leader, or the first who has joined instead of it, is there to assign."""
+    leader = group.members.get(group.leader or "")
+    if leader is not None and leader.join_waiter is not None:
+        return True
+    for member in group.members.values():
+        if member.join_waiter is not None:
+            group.leader = member.member_id
+            return True
+    return False
+
+
+def join_response(
+    group: ClassicGroup, member: Member, *, skip_assignment: bool = False
+) -> JoinGroupResponse:
+    """The present generation as `member` is told it: only the leader hears of all members."""
+    return JoinGroupResponse(
+        generation_id=group.generation,
+        protocol_type=group.protocol_type,
+        protocol_name=group.protocol,
+        leader=group.leader or "",
+        skip_assignment=skip_assignment,
+        member_id=member.member_id,
+        members=_members_for_leader(group) if member.member_id == group.leader else [],
+    )
+
+
+def _members_for_leader(group: ClassicGroup) -> list[JoinGroupResponseMember]:
+    """What the leader assigns by: each member's metadata, as the members wrote it."""
+    return [
+        JoinGroupResponseMember(
+            member_id=member.member_id,
+            group_instance_id=member.instance_id,
+            metadata=member.metadata(group.protocol),
+        )
+        for member in group.members.values()
+    ]
+
+
+def sync_response(group: ClassicGroup, assignment: bytes) -> SyncGroupResponse:
+    """A member's part of the assignment."""
+    return SyncGroupResponse(
+        protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=assignment
+    )
+
+
+def propagate_assignment_error(
+    state: GroupsState,
+    group: ClassicGroup,
+    decision: Decision,
+    now: CurrentTime,
+    error: ErrorCode,
+) -> None:
+    """No assignment will come: whoever waits for it hears the error."""
+    for member in group.members.values():
+        member.assignment = b""
+        waiter, member.sync_waiter = member.sync_waiter, None
+        if waiter is not None:
+            decision.answer(waiter, KafkaError(error))
+            state.extend_session(group, member, now.monotonic_ms)
+
+
+def expire_pending_syncs(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    """Members that joined and never asked for their assignment are gone."""
+    if group.state not in (GroupState.COMPLETING_REBALANCE, GroupState.STABLE):
+        return
+    if not group.pending_sync_members:
+        return
+    for member_id in list(group.pending_sync_members):
+        host = group.members[member_id].client_host
+        decision.log(REBALANCE_TIMED_OUT, group.group_id, member_id, host)
+        state.end_session(group, member_id)
+        group.remove(member_id)
+    prepare(state, group, decision, now)

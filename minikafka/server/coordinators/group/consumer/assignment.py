@@ -1,0 +1,58 @@
+"""The target assignment of a consumer group (KIP-848): which assignor makes it, and of what."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.coordinators.group.assignors import range as range_assignor
+from minikafka.server.coordinators.group.assignors import uniform
+from minikafka.server.coordinators.group.assignors.model import Subscriber
+from minikafka.server.coordinators.group.modern import target_assignment
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from uuid import UUID
+
+    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
+    from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+    from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+
+ASSIGNORS: dict[str, Callable[..., dict[str, dict[UUID, list[int]]]]] = {
+    uniform.NAME: uniform.assign,
+    range_assignor.NAME: range_assignor.assign,
+}
+
+
+def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
+    """The assignor that most members wish for; the first one offered when nobody says."""
+    votes = dict.fromkeys(offered, 0)
+    for member in group.members.values():
+        wish = member.metadata.server_assignor
+        if wish in votes:
+            votes[wish] += 1
+    return max(votes, key=votes.__getitem__)
+
+
+def assign(
+    draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime
+) -> None:
+    """Make the target assignment of the present group epoch."""
+    group = draft.group
+    ids = topics.ids(group.all_subscribed_topics())
+    subscribers = [
+        Subscriber(
+            member.member_id,
+            member.instance_id,
+            member.metadata.rack_id,
+            [ids[name] for name in group.subscribed_topics(member) if name in ids],
+            group.targets.get(member.member_id, {}),
+        )
+        for member in group.members.values()
+    ]
+    with_racks = any(subscriber.rack_id for subscriber in subscribers)
+    subscribed = {
+        topic_id: topics.subscribed_topic(topic_id, with_racks=with_racks)
+        for topic_id in ids.values()
+    }
+    target_assignment.write(draft, ASSIGNORS[assignor](subscribers, subscribed), now)

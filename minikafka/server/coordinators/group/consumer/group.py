@@ -1,0 +1,114 @@
+"""A consumer group (KIP-848): a modern group with static members and patterns."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.records.group.consumer_group_partition_metadata_key import (
+    ConsumerGroupPartitionMetadataKey,
+)
+from minikafka.protocol.records.group.consumer_group_regular_expression_key import (
+    ConsumerGroupRegularExpressionKey,
+)
+from minikafka.server.coordinators.group.consumer.member import ConsumerMember
+from minikafka.server.coordinators.group.consumer.records import CONSUMER
+from minikafka.server.coordinators.group.modern.group import ModernGroup
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
+        ConsumerGroupRegularExpressionValue,
+    )
+    from minikafka.protocol.types import Message
+    from minikafka.server.coordinators.decision import CoordinatorRecord
+
+
+class ConsumerGroup(ModernGroup[ConsumerMember]):
+    """The state of one group."""
+
+    __slots__ = ("patterns", "static_members")
+
+    kind = CONSUMER
+    member_type = ConsumerMember
+
+    def __init__(self, group_id: str) -> None:
+        super().__init__(group_id)
+        self.static_members: dict[str, str] = {}
+        """Member id by instance id."""
+        self.patterns: dict[str, ConsumerGroupRegularExpressionValue] = {}
+        """What the members' regular expressions stand for; one is missing until it was matched."""
+
+    def static_member(self, instance_id: str) -> ConsumerMember | None:
+        """The member with this instance id."""
+        member_id = self.static_members.get(instance_id)
+        return None if member_id is None else self.members.get(member_id)
+
+    def check_member(self, member_id: str, instance_id: str | None) -> ConsumerMember:
+        """The member that a request names.
+
+        Raises KafkaError: 25 unknown, 82 when the instance id belongs to another member by now.
+        """
+        if instance_id is None:
+            return self.member(member_id)
+        member = self.static_member(instance_id)
+        if member is None:
+            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
+        if member.member_id != member_id:
+            raise KafkaError(
+                ErrorCode.FENCED_INSTANCE_ID,
+                f"Static member {member_id} with instance id {instance_id} was fenced by member "
+                f"{member.member_id}.",
+            )
+        return member
+
+    # -- subscriptions ----------------------------------------------------------------------------
+
+    def subscribed_topics(self, member: ConsumerMember) -> frozenset[str]:
+        """The topics that a member asks for, by name and by pattern; some may not exist."""
+        metadata = member.metadata
+        names = frozenset(metadata.subscribed_topic_names)
+        resolved = self.patterns.get(metadata.subscribed_topic_regex or "")
+        return names if resolved is None else names.union(resolved.topics)
+
+    def used_patterns(self) -> set[str]:
+        """The regular expressions by which members subscribe."""
+        return {
+            member.metadata.subscribed_topic_regex
+            for member in self.members.values()
+            if member.metadata.subscribed_topic_regex
+        }
+
+    # -- records ----------------------------------------------------------------------------------
+
+    def replay(self, record: CoordinatorRecord) -> None:
+        """Take in one record of this group."""
+        key = record.key
+        value: Any = record.value
+        if not isinstance(key, ConsumerGroupRegularExpressionKey):
+            super().replay(record)
+        elif value is None:
+            self.patterns.pop(key.regular_expression, None)
+        else:
+            self.patterns[key.regular_expression] = value
+
+    def _admit(self, member: ConsumerMember) -> None:
+        super()._admit(member)
+        if member.instance_id is not None:
+            self.static_members[member.instance_id] = member.member_id
+
+    def _release(self, member: ConsumerMember) -> None:
+        super()._release(member)
+        instance_id = member.instance_id
+        if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
+            del self.static_members[instance_id]
+
+    def _keys(self) -> Iterator[Message]:
+        group_id = self.group_id
+        for pattern in self.patterns:
+            yield ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=pattern)
+        yield CONSUMER.records.target_epoch_key(group_id=group_id)
+        # Kafka 4.0 kept the numbers of partitions in a record of their own.
+        yield ConsumerGroupPartitionMetadataKey(group_id=group_id)
+        yield CONSUMER.records.epoch_key(group_id=group_id)

@@ -1,0 +1,220 @@
+"""ConsumerGroupHeartbeat: the whole life of a member of a consumer group (KIP-848).
+
+Member epoch 0 joins, -1 leaves, -2 leaves for a short time (static members). Any other epoch keeps
+the session, and has what has changed since the last heartbeat.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.consumer_group_heartbeat import (
+    Assignment,
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+    TopicPartitions,
+)
+from minikafka.protocol.records.group.consumer_group_member_metadata_value import (
+    ConsumerGroupMemberMetadataValue,
+)
+from minikafka.server.coordinators.group.consumer import membership, migration
+from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.server.coordinators.group.consumer.heartbeat_validation import (
+    check_pattern,
+    check_request,
+)
+from minikafka.server.coordinators.group.consumer.member import (
+    LEAVE_GROUP_STATIC_EPOCH,
+)
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.modern.heartbeat_validation import check_epoch
+from minikafka.server.coordinators.group.modern.member import CurrentAssignment
+from minikafka.server.coordinators.group.modern.membership import set_assignment
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.group.classic.member import Client
+    from minikafka.server.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.server.coordinators.group.modern.reconciliation import Owned
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def heartbeat(
+    state: GroupsState,
+    request: ConsumerGroupHeartbeatRequest,
+    client: Client,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Decide a ConsumerGroupHeartbeat.
+
+    Raises KafkaError 25, 42, 69, 81, 82, 110, 111, 112, 128.
+    """
+    check_request(request, client.version, state.settings.group_consumer_assignors)
+    if request.member_epoch < 0:
+        _leave(state, request, waiter, decision, now)
+        return
+    if not request.member_id:
+        request.member_id = state.new_uuid()
+    pattern = request.subscribed_topic_regex
+    if pattern:
+        group = state.find(ConsumerGroup, request.group_id)
+        if group is None or pattern not in group.patterns:
+            check_pattern(pattern)
+    draft = _draft(state, request, decision)
+    owned = None
+    if request.topic_partitions is not None:
+        owned = {each.topic_id: each.partitions for each in request.topic_partitions}
+    before = _known_member(draft, request, owned)
+    metadata = _metadata(request, client, before)
+    member = membership.update_member(
+        state, draft, request.member_id, metadata, owned, client.caller, now
+    )
+    state.extend_modern_session(draft.group, member, now.monotonic_ms)
+    response = ConsumerGroupHeartbeatResponse(
+        member_id=member.member_id,
+        member_epoch=member.assignment.epoch,
+        heartbeat_interval_ms=state.configs.number(
+            request.group_id, draft.group.kind.heartbeat_interval_key
+        ),
+    )
+    if (
+        before is None
+        or _is_full(request)
+        or not member.assignment.has_same_partitions(before.assignment)
+    ):
+        response.assignment = _assignment(member)
+    decision.answer(waiter, response)
+
+
+def _draft(
+    state: GroupsState, request: ConsumerGroupHeartbeatRequest, decision: Decision
+) -> GroupDraft[ConsumerGroup]:
+    """The group; who joins makes one, also of a classic group. Raises KafkaError 69, 81."""
+    if request.member_epoch or request.group_id in state.modern_groups:
+        group = state.require(ConsumerGroup, request.group_id)
+        membership.require_room(state, group, request.member_id, request.instance_id)
+        return GroupDraft(group, decision)
+    classic = state.groups.get(request.group_id)
+    if classic is not None:
+        return migration.upgrade(state, classic, decision)
+    return GroupDraft(ConsumerGroup(request.group_id), decision)
+
+
+def _known_member(
+    draft: GroupDraft[ConsumerGroup], request: ConsumerGroupHeartbeatRequest, owned: Owned
+) -> ConsumerMember | None:
+    """The member that this is, by its id or as the static one that it follows; None: a new one.
+
+    Raises KafkaError 25, 82, 110, 111.
+    """
+    group, member_id, instance_id = draft.group, request.member_id, request.instance_id
+    if request.member_epoch:
+        member = group.check_member(member_id, instance_id)
+        check_epoch(group, member, request.member_epoch, owned)
+        return member
+    owner = None if instance_id is None else group.static_member(instance_id)
+    if owner is None or owner.member_id == member_id:
+        return group.members.get(member_id)
+    if not owner.is_away and not owner.is_classic:
+        raise KafkaError(
+            ErrorCode.UNRELEASED_INSTANCE_ID,
+            f"Static member {member_id} with instance id {instance_id} cannot join the group "
+            f"because the instance id is owned by {owner.member_id} member.",
+        )
+    membership.replace_static_member(draft, owner, member_id)
+    return draft.group.members[member_id]
+
+
+def _metadata(
+    request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember | None
+) -> ConsumerGroupMemberMetadataValue:
+    """What is known of the member now: null stands for what was said before."""
+    if before is not None and _says_nothing(request, client, before):
+        return before.metadata
+    known = (
+        ConsumerGroupMemberMetadataValue(
+            instance_id=None, rack_id=None, subscribed_topic_regex="", server_assignor=None
+        )
+        if before is None
+        else before.metadata
+    )
+    names, regex = request.subscribed_topic_names, request.subscribed_topic_regex
+    timeout_ms = request.rebalance_timeout_ms
+    return ConsumerGroupMemberMetadataValue(
+        instance_id=request.instance_id or known.instance_id,
+        rack_id=request.rack_id or known.rack_id,
+        client_id=client.client_id,
+        client_host=client.host,
+        subscribed_topic_names=(
+            known.subscribed_topic_names if names is None else sorted(set(names))
+        ),
+        subscribed_topic_regex=known.subscribed_topic_regex if regex is None else regex,
+        rebalance_timeout_ms=known.rebalance_timeout_ms if timeout_ms == -1 else timeout_ms,
+        server_assignor=request.server_assignor or known.server_assignor,
+        classic_member_metadata=None,
+    )
+
+
+def _says_nothing(
+    request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember
+) -> bool:
+    """Whether this is the usual heartbeat of a member that goes on as it is."""
+    known = before.metadata
+    return (
+        request.subscribed_topic_names is None
+        and request.subscribed_topic_regex is None
+        and request.rebalance_timeout_ms == -1
+        and request.server_assignor is None
+        and request.rack_id in (None, known.rack_id)
+        and request.instance_id in (None, known.instance_id)
+        and (client.client_id, client.host) == (known.client_id, known.client_host)
+        and known.classic_member_metadata is None
+    )
+
+
+def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
+    """Whether the member has said everything, and so wants to hear everything."""
+    subscribes = (
+        request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
+    )
+    says_all = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
+    return request.member_epoch == 0 or (subscribes and says_all)
+
+
+def _assignment(member: ConsumerMember) -> Assignment:
+    return Assignment(
+        topic_partitions=[
+            TopicPartitions(topic_id=topic_id, partitions=sorted(indexes))
+            for topic_id, indexes in member.assignment.partitions.items()
+        ]
+    )
+
+
+def _leave(
+    state: GroupsState,
+    request: ConsumerGroupHeartbeatRequest,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    group = state.require(ConsumerGroup, request.group_id)
+    member = group.check_member(request.member_id, request.instance_id)
+    if request.member_epoch == LEAVE_GROUP_STATIC_EPOCH:
+        # It keeps its partitions until it is back, or until its session is over.
+        away = CurrentAssignment(
+            LEAVE_GROUP_STATIC_EPOCH,
+            member.assignment.epoch,
+            partitions=member.assignment.held_since_start(),
+        )
+        set_assignment(state, GroupDraft(group, decision), member, away, now)
+    else:
+        migration.remove_members(state, group, [member.member_id], decision, now)
+    decision.answer(
+        waiter,
+        ConsumerGroupHeartbeatResponse(
+            member_id=member.member_id, member_epoch=request.member_epoch
+        ),
+    )

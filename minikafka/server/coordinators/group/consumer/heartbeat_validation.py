@@ -1,0 +1,71 @@
+"""Refuses ConsumerGroupHeartbeats that are invalid."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group.consumer.member import LEAVE_GROUP_STATIC_EPOCH
+from minikafka.server.coordinators.group.modern.heartbeat_validation import (
+    JOIN_EPOCH,
+    check_names,
+    require,
+)
+from minikafka.server.regex.errors import PatternError
+from minikafka.server.regex.pattern import Pattern
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+
+_OWN_MEMBER_ID_SINCE = 1
+_PATTERN_MAX = 8_192
+"""Characters; reading a longer one would hold others up, and nearly all are too large anyway."""
+
+
+def check_request(
+    request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]
+) -> None:
+    """Raises KafkaError 42, 112."""
+    epoch = request.member_epoch
+    names_itself = version >= _OWN_MEMBER_ID_SINCE or epoch != JOIN_EPOCH
+    check_names(request.group_id, request.member_id if names_itself else None, request.rack_id)
+    require(request.instance_id != "", "InstanceId can't be empty.")
+    require(epoch >= LEAVE_GROUP_STATIC_EPOCH, "MemberEpoch is invalid.")
+    if epoch == LEAVE_GROUP_STATIC_EPOCH:
+        require(request.instance_id is not None, "InstanceId can't be null.")
+    if epoch == JOIN_EPOCH:
+        require(
+            request.rebalance_timeout_ms != -1,
+            "RebalanceTimeoutMs must be provided in first request.",
+        )
+        require(
+            request.topic_partitions is not None and not request.topic_partitions,
+            "TopicPartitions must be empty when (re-)joining.",
+        )
+        require(
+            request.subscribed_topic_names is not None
+            or request.subscribed_topic_regex is not None,
+            "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when "
+            "(re-)joining.",
+        )
+    if request.server_assignor is not None and request.server_assignor not in assignors:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_ASSIGNOR,
+            f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: "
+            f"{', '.join(assignors)}.",
+        )
+
+
+def check_pattern(pattern: str) -> None:
+    """Raises KafkaError 128."""
+    try:
+        if len(pattern) > _PATTERN_MAX:
+            raise PatternError("expression too large")
+        Pattern(pattern)
+    except PatternError as error:
+        raise KafkaError(
+            ErrorCode.INVALID_REGULAR_EXPRESSION,
+            f"SubscribedTopicRegex `{pattern}` is not a valid regular expression: {error.reason}.",
+        ) from error

@@ -1,0 +1,244 @@
+"""A living group changes its protocol: from classic to consumer (KIP-848), and back.
+
+The first member of the new protocol makes a classic group a consumer group, in which the classic
+members go on; when the last one has left, it is a classic group again.
+`group.consumer.migration.policy` may forbid either. Groups without members change with whoever
+joins.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.join_group import JoinGroupResponse
+from minikafka.protocol.records.group.consumer_group_member_metadata_value import (
+    ClassicMemberMetadata,
+    ClassicProtocol,
+    ConsumerGroupMemberMetadataValue,
+)
+from minikafka.server.coordinators.decision import Decision
+from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group.classic import rebalance
+from minikafka.server.coordinators.group.classic.group import (
+    CONSUMER_PROTOCOL_TYPE,
+    ClassicGroup,
+    GroupState,
+)
+from minikafka.server.coordinators.group.classic.member import Member
+from minikafka.server.coordinators.group.classic.subscriptions import (
+    read_assignment,
+    read_subscription,
+    write_assignment,
+)
+from minikafka.server.coordinators.group.consumer import membership
+from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.server.coordinators.group.modern.group import FIRST_EPOCH
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.modern.member import CurrentAssignment
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.consumer.member import ConsumerMember
+    from minikafka.server.coordinators.group.state import GroupsState
+
+_UPGRADE = ("UPGRADE", "BIDIRECTIONAL")
+_DOWNGRADE = ("DOWNGRADE", "BIDIRECTIONAL")
+
+
+# -- from classic to consumer ---------------------------------------------------------------------
+
+
+def upgrade(
+    state: GroupsState, group: ClassicGroup, decision: Decision
+) -> GroupDraft[ConsumerGroup]:
+    """Make a classic group a consumer group: its members keep what they have.
+
+    Whoever waits for a generation is told to join again. Raises KafkaError 69.
+    """
+    if group.members:
+        _require_upgradable(state, group)
+    draft = GroupDraft(ConsumerGroup(group.group_id), decision)
+    decision.records.append(records.group_tombstone(group.group_id))
+    _send_away(group, decision)
+    if group.members:
+        epoch = max(group.generation, FIRST_EPOCH)
+        for member in group.members.values():
+            _take_over(state, draft, group, member)
+        draft.set_epoch(epoch, 0)
+        # As if it had been made long ago: the member that comes now gets its share at once.
+        draft.set_target_epoch(epoch, 0)
+    return draft
+
+
+def _require_upgradable(state: GroupsState, group: ClassicGroup) -> None:
+    reason = None
+    if state.settings.group_consumer_migration_policy.upper() not in _UPGRADE:
+        reason = "the online upgrade is disabled"
+    elif group.protocol_type != CONSUMER_PROTOCOL_TYPE or not all(
+        read_subscription(member.protocols[0][1]) for member in group.members.values()
+    ):
+        reason = "the group does not use the consumer embedded protocol"
+    elif len(group.members) > state.settings.group_consumer_max_size:
+        reason = "the group size exceeds the consumer group maximum size"
+    if reason is not None:
+        raise KafkaError(
+            ErrorCode.GROUP_ID_NOT_FOUND,
+            f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}.",
+        )
+
+
+def _send_away(group: ClassicGroup, decision: Decision) -> None:
+    for member in group.members.values():
+        join_waiter = group.take_join(member)
+        sync_waiter, member.sync_waiter = member.sync_waiter, None
+        if join_waiter is not None:
+            response = JoinGroupResponse(
+                error_code=int(ErrorCode.REBALANCE_IN_PROGRESS),
+                protocol_name=None,
+                member_id=member.member_id,
+            )
+            decision.answer(join_waiter, response)
+        if sync_waiter is not None:
+            decision.answer(sync_waiter, KafkaError(ErrorCode.REBALANCE_IN_PROGRESS))
+
+
+def _take_over(
+    state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
+) -> None:
+    """A classic member with its subscription and its partitions, which are its target, too."""
+    subscription = read_subscription(member.protocols[0][1])
+    assert subscription is not None, "the group has been checked"
+    metadata = ConsumerGroupMemberMetadataValue(
+        instance_id=member.instance_id,
+        rack_id=subscription.rack_id,
+        client_id=member.client_id,
+        client_host=member.client_host,
+        subscribed_topic_names=sorted(set(subscription.topics)),
+        subscribed_topic_regex="",
+        rebalance_timeout_ms=member.rebalance_timeout_ms,
+        server_assignor=None,
+        classic_member_metadata=ClassicMemberMetadata(
+            session_timeout_ms=member.session_timeout_ms,
+            supported_protocols=[
+                ClassicProtocol(name=name, metadata=content) for name, content in member.protocols
+            ],
+        ),
+    )
+    assigned = read_assignment(member.assignment)
+    ids = state.topics.ids(assigned)
+    target = {topic_id: sorted(assigned[name]) for name, topic_id in ids.items()}
+    epoch = group.generation
+    current = CurrentAssignment(
+        epoch, epoch, partitions={each: dict.fromkeys(target[each], epoch) for each in target}
+    )
+    draft.set_metadata(member.member_id, metadata)
+    draft.set_target(member.member_id, target)
+    draft.set_assignment(member.member_id, current)
+
+
+# -- from consumer to classic ---------------------------------------------------------------------
+
+
+def remove_members(
+    state: GroupsState,
+    group: ConsumerGroup,
+    member_ids: Collection[str],
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Members leave a consumer group, or are thrown out; with the last one of the new protocol the
+    group turns classic, and the others are called to join it."""
+    draft = GroupDraft(group, decision)
+    if not is_downgrade(state, group, member_ids):
+        membership.remove_members(state, draft, member_ids)
+        return
+    classic = downgrade(state, group, member_ids, decision, now)
+    rebalance.prepare(state, classic, decision, now)
+
+
+def is_downgrade(
+    state: GroupsState, group: ConsumerGroup, leaving: Collection[str], joining: int = 0
+) -> bool:
+    """Whether the group turns classic when these leave it and `joining` classic members come."""
+    staying = [each for each in group.members.values() if each.member_id not in leaving]
+    size = len(staying) + joining
+    return (
+        all(member.is_classic for member in staying)
+        and state.settings.group_consumer_migration_policy.upper() in _DOWNGRADE
+        and 0 < size <= state.settings.group_max_size
+    )
+
+
+def downgrade(
+    state: GroupsState,
+    group: ConsumerGroup,
+    leaving: Collection[str],
+    decision: Decision,
+    now: CurrentTime,
+) -> ClassicGroup:
+    """A stable classic group of those who stay, all of them classic members."""
+    classic = ClassicGroup(group.group_id, now.wall_ms)
+    for member in group.members.values():
+        if member.member_id in leaving:
+            continue
+        metadata = member.metadata
+        known = metadata.classic_member_metadata
+        assert known is not None, "only classic members stay"
+        # Not its target: until it has joined again it goes on with what it has.
+        partitions = state.topics.by_name(member.assignment.held_by_source())
+        protocols = [(each.name, each.metadata) for each in known.supported_protocols]
+        made = Member(
+            member.member_id,
+            instance_id=member.instance_id,
+            client_id=metadata.client_id,
+            client_host=metadata.client_host,
+            rebalance_timeout_ms=metadata.rebalance_timeout_ms,
+            session_timeout_ms=known.session_timeout_ms,
+            protocols=protocols,
+            assignment=write_assignment(partitions, protocols[0][1]),
+        )
+        classic.add(made, CONSUMER_PROTOCOL_TYPE)
+        state.extend_session(classic, made, now.monotonic_ms)
+    classic.generation = group.epoch
+    classic.protocol = classic.select_protocol()
+    classic.enter(GroupState.STABLE, now.wall_ms)
+    classic.update_subscribed_topics()
+    decision.records.extend(group.tombstones())
+    assignments = {each.member_id: each.assignment for each in classic.members.values()}
+    decision.records.append(records.group_metadata(classic, assignments))
+    state.groups[group.group_id] = classic
+    return classic
+
+
+def replace_last_consumer_member(
+    state: GroupsState,
+    group: ConsumerGroup,
+    old: ConsumerMember,
+    member_id: str,
+    metadata: ConsumerGroupMemberMetadataValue,
+    decision: Decision,
+    now: CurrentTime,
+) -> JoinGroupResponse:
+    """The last member of the new protocol, a static one, is back with the classic protocol.
+
+    If it reads the same topics, everybody keeps what he has. If not, all are called to join again,
+    it, too: as in Kafka its own answer names generation 0, with which it gets no further.
+    """
+    kept = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
+    settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())
+    changed = GroupDraft(group, Decision())
+    membership.replace_static_member(changed, old, member_id)
+    changed.set_metadata(member_id, metadata)
+    decision.records.extend(group.member_tombstones(old.member_id))
+    classic = downgrade(state, changed.group, (), decision, now)
+    member = classic.members[member_id]
+    if kept and settled:
+        leads = classic.leader == member_id
+        return rebalance.join_response(classic, member, skip_assignment=leads)
+    response = rebalance.join_response(classic, member)
+    response.generation_id, response.leader, response.members = 0, "", []
+    rebalance.prepare(state, classic, decision, now)
+    return response

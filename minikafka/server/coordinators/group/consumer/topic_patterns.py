@@ -1,0 +1,91 @@
+"""Which topics the patterns of a consumer group's members stand for.
+
+A pattern is matched against the names of all topics when somebody first subscribes by it, and again
+when topics or ACLs have changed, at most every ten seconds; what it stands for is in the log. As in
+Kafka, only topics count that the member whose heartbeat begins the search may describe. This may
+take long, so it is done in pieces, each in a turn of its own of the shard's timer.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.records.group.consumer_group_regular_expression_key import (
+    ConsumerGroupRegularExpressionKey,
+)
+from minikafka.protocol.records.group.consumer_group_regular_expression_value import (
+    ConsumerGroupRegularExpressionValue,
+)
+from minikafka.server.coordinators.group.consumer.group import ConsumerGroup
+from minikafka.server.coordinators.group.consumer.pattern_search import PatternSearch
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.modern.membership import begin_epoch
+from minikafka.server.coordinators.group.state import PATTERNS
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.state import GroupsState
+    from minikafka.server.security.authorizer.caller import Caller
+
+REFRESH_INTERVAL_MS = 10_000
+_UNKNOWN_VERSION = -1
+
+
+def search_if_due(
+    state: GroupsState, group: ConsumerGroup, pattern: str | None, caller: Caller, now: CurrentTime
+) -> None:
+    """A member subscribes by `pattern`: look for topics if it is new, or if they have changed."""
+    if not pattern or state.timer.due((PATTERNS, group.group_id)) is not None:
+        return
+    last = state.searches.get(group.group_id)
+    if pattern in group.patterns and last is not None:
+        has_rested = now.wall_ms - last.wall_ms >= REFRESH_INTERVAL_MS
+        has_same_topics = last.names_version == state.topics.names_version
+        if not has_rested or (
+            has_same_topics and last.caller.acl_generation is caller.acl_generation
+        ):
+            return
+    used = group.used_patterns()
+    names = sorted(state.topics.names())
+    search = PatternSearch(sorted(used), names, caller, state.topics.names_version, now.wall_ms)
+    state.searches[group.group_id] = search
+    _schedule_next_piece(state, group.group_id, now)
+
+
+def _schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
+    """Go on in the next turn."""
+    state.timer.schedule((PATTERNS, group_id), now.monotonic_ms + 1)
+
+
+def continue_search(
+    state: GroupsState, group_id: str, decision: Decision, now: CurrentTime
+) -> None:
+    """Go on; at the end, a pattern that stands for other topics than before begins an epoch."""
+    group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
+    if group is None or search is None:
+        return
+    if not search.advance():
+        _schedule_next_piece(state, group_id, now)
+        return
+    draft = GroupDraft(group, decision)
+    used = group.used_patterns()
+    for pattern, topics in search.found.items():
+        known = group.patterns.get(pattern)
+        if pattern in used and (known is None or known.topics != topics):
+            resolved = ConsumerGroupRegularExpressionValue(
+                topics=topics, version=search.names_version, timestamp=search.wall_ms
+            )
+            draft.set(ConsumerGroupRegularExpressionKey, resolved, regular_expression=pattern)
+    forget_unused(draft)
+    if draft.group is not group:
+        begin_epoch(state, draft)
+        # Should these records be refused, the next search finds the same once more.
+        search.names_version = _UNKNOWN_VERSION
+
+
+def forget_unused(draft: GroupDraft[ConsumerGroup]) -> None:
+    """Forget what patterns stand for that no member subscribes by."""
+    group = draft.group
+    if group.patterns:
+        for pattern in sorted(group.patterns.keys() - group.used_patterns()):
+            draft.set(ConsumerGroupRegularExpressionKey, None, regular_expression=pattern)

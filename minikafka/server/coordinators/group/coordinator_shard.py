@@ -1,0 +1,223 @@
+"""The group coordinator of one partition of `__consumer_offsets`.
+
+Requests and expired timers fill a `Decision`; `replay` takes records in, when loading and after
+each append. The handlers of modern groups, which load when the first of their kind comes, pass
+`state` to the functions of `consumer`, `share` and `streams` themselves.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.coordinator_records import GROUP
+from minikafka.protocol.messages.delete_groups import DeletableGroupResult
+from minikafka.server.coordinators.decision import CoordinatorRecord, CurrentTime, Decision, Waiter
+from minikafka.server.coordinators.group import descriptions, kinds, refusals, replay
+from minikafka.server.coordinators.group.classic import joining, membership, rebalance, syncing
+from minikafka.server.coordinators.group.consumer import topic_patterns
+from minikafka.server.coordinators.group.modern import timers as modern_timers
+from minikafka.server.coordinators.group.offsets import commits as offset_commits
+from minikafka.server.coordinators.group.offsets import expiry, transactional_commits
+from minikafka.server.coordinators.group.offsets import fetches as offset_fetches
+from minikafka.server.coordinators.group.state import JOIN, PATTERNS, SESSION, SYNC, GroupsState
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+    from random import Random
+
+    from minikafka.protocol.messages.describe_groups import DescribedGroup
+    from minikafka.protocol.messages.heartbeat import HeartbeatRequest
+    from minikafka.protocol.messages.join_group import JoinGroupRequest
+    from minikafka.protocol.messages.leave_group import LeaveGroupRequest
+    from minikafka.protocol.messages.list_groups import ListedGroup
+    from minikafka.protocol.messages.offset_commit import OffsetCommitRequest
+    from minikafka.protocol.messages.offset_delete import OffsetDeleteRequest
+    from minikafka.protocol.messages.offset_fetch import (
+        OffsetFetchRequestGroup,
+        OffsetFetchResponseGroup,
+    )
+    from minikafka.protocol.messages.sync_group import SyncGroupRequest
+    from minikafka.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
+    from minikafka.server.coordinators.group.classic.member import Client
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class GroupCoordinatorShard:
+    """Methods raise KafkaError when a request is refused as a whole; then nothing has changed."""
+
+    __slots__ = ("state",)
+
+    schemas = GROUP
+
+    def __init__(self, settings: BrokerSettings, random: Random, image: MetadataImage) -> None:
+        self.state = GroupsState(settings, random, image)
+
+    # -- the log ----------------------------------------------------------------------------------
+
+    def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
+        """Take a committed or just appended record in; `wall_ms` is its timestamp."""
+        replay.replay(self.state, record, wall_ms)
+
+    def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
+        """Keep a record of an open transaction back until its marker."""
+        replay.replay_in_transaction(self.state, producer_id, record)
+
+    def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
+        """The marker of a transaction has come."""
+        replay.replay_end_transaction(self.state, producer_id, wall_ms, committed=committed)
+
+    def on_refused(self, decision: Decision, now: CurrentTime) -> None:
+        """The records of this decision are not in the log."""
+        refusals.take_back(self.state, decision, now)
+
+    def on_loaded(self, now: CurrentTime) -> None:
+        """All is loaded: from now on members must show that they live."""
+        for group in self.state.groups.values():
+            for member in group.members.values():
+                self.state.extend_session(group, member, now.monotonic_ms)
+        for modern in self.state.modern_groups.values():
+            modern_timers.watch_members(self.state, modern, now.monotonic_ms)
+
+    def waiters(self) -> Iterator[Waiter]:
+        """Every parked request."""
+        for group in self.state.groups.values():
+            yield from group.waiters()
+
+    # -- time -------------------------------------------------------------------------------------
+
+    def next_deadline_ms(self) -> int | None:
+        """When `expire_timers` should be called at the latest, in loop time."""
+        return self.state.timer.next_deadline_ms()
+
+    def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
+        """Do what is due in the next group."""
+        state = self.state
+        key = state.timer.pop_expired(now.monotonic_ms)
+        if key is None:
+            return
+        if key[0] == PATTERNS:
+            topic_patterns.continue_search(state, key[1], decision, now)
+            return
+        if (modern := state.modern_groups.get(key[1])) is not None:
+            if overdue := modern_timers.overdue_members(
+                state, modern, key, decision, now.monotonic_ms
+            ):
+                kinds.remove_members(state, modern, overdue, decision, now)
+            return
+        group = state.groups.get(key[1])
+        if group is None:
+            return
+        if key[0] == SESSION:
+            membership.expire_session(state, group, key[2], decision, now)
+        elif key[0] == JOIN:
+            rebalance.expire_join(state, group, decision, now)
+        elif key[0] == SYNC:
+            rebalance.expire_pending_syncs(state, group, decision, now)
+
+    def expirable(self) -> list[str]:
+        """The ids of all groups."""
+        return list({**self.state.groups, **self.state.modern_groups})
+
+    def remove_expired(
+        self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
+    ) -> None:
+        """Expire offsets; called every `offsets.retention.check.interval.ms`."""
+        expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
+
+    def on_topics_changed(self, names: Collection[str]) -> None:
+        """Modern groups look at their topics again."""
+        self.state.topics.forget(names)
+
+    def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
+        """Forget what was committed for topics that are gone: others may get their names."""
+        offset_commits.remove_topics(self.state, names, decision)
+        for group in self.state.modern_groups.values():
+            decision.records.extend(group.forget_deleted_topics(self.state.topics))
+
+    # -- membership -------------------------------------------------------------------------------
+
+    def join(
+        self,
+        request: JoinGroupRequest,
+        client: Client,
+        waiter: Waiter,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """JoinGroup."""
+        joining.join(self.state, request, client, waiter, decision, now)
+
+    def sync(
+        self,
+        request: SyncGroupRequest,
+        version: int,
+        waiter: Waiter,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """SyncGroup."""
+        syncing.sync(self.state, request, version, waiter, decision, now)
+
+    def heartbeat(
+        self, request: HeartbeatRequest, waiter: Waiter, decision: Decision, now: CurrentTime
+    ) -> None:
+        """Heartbeat."""
+        membership.heartbeat(self.state, request, waiter, decision, now)
+
+    def leave(
+        self,
+        request: LeaveGroupRequest,
+        version: int,
+        waiter: Waiter,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """LeaveGroup."""
+        membership.leave(self.state, request, version, waiter, decision, now)
+
+    # -- offsets ----------------------------------------------------------------------------------
+
+    def commit(
+        self,
+        request: OffsetCommitRequest,
+        version: int,
+        waiter: Waiter,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """OffsetCommit, of topics that exist."""
+        offset_commits.commit(self.state, request, version, waiter, decision, now)
+
+    def commit_in_transaction(
+        self, request: TxnOffsetCommitRequest, waiter: Waiter, decision: Decision, now: CurrentTime
+    ) -> None:
+        """TxnOffsetCommit, of topics that exist."""
+        transactional_commits.commit(self.state, request, waiter, decision, now)
+
+    def delete_offsets(
+        self, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
+    ) -> None:
+        """OffsetDelete, of partitions that exist."""
+        offset_commits.delete(self.state, request, waiter, decision)
+
+    def fetch_offsets(
+        self, request: OffsetFetchRequestGroup, *, require_stable: bool
+    ) -> OffsetFetchResponseGroup:
+        """OffsetFetch of one group."""
+        return offset_fetches.fetch(self.state, request, require_stable=require_stable)
+
+    # -- groups -----------------------------------------------------------------------------------
+
+    def describe(self, group_id: str, version: int) -> DescribedGroup:
+        """DescribeGroups of one group."""
+        return descriptions.describe(self.state, group_id, version)
+
+    def list_groups(self, states: Collection[str], types: Collection[str]) -> Iterator[ListedGroup]:
+        """ListGroups of this shard."""
+        return descriptions.list_groups(self.state, states, types)
+
+    def delete_group(self, group_id: str, waiter: Waiter, decision: Decision) -> None:
+        """DeleteGroups of one group."""
+        expiry.delete_group(self.state, group_id, decision)
+        decision.answer(waiter, DeletableGroupResult(group_id=group_id))

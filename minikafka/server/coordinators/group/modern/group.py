@@ -1,0 +1,219 @@
+"""A modern group: members, epochs, the target assignment, and who has what (KIP-848).
+
+    Empty        no members; offsets may be kept
+    Assigning    something has changed since the target assignment was made
+    Reconciling  members are on their way to the target assignment
+    Stable       everybody has what it should have
+
+The *group epoch* grows with every change of members, subscriptions and topics; the *assignment
+epoch* is the group epoch that the target assignment was made for; a member's epoch is the last
+assignment epoch that it has reached. All of it is in the log: `replay` makes it.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable, Iterator
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.coordinators.group.modern.kind import GroupKind
+    from minikafka.server.coordinators.group.modern.member import Source, Target
+    from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+
+MemberT = TypeVar("MemberT", bound=ModernMember)
+
+FIRST_EPOCH = 1
+EMPTY = "Empty"
+ASSIGNING = "Assigning"
+RECONCILING = "Reconciling"
+STABLE = "Stable"
+NOT_CHECKED = -1
+
+
+class ModernGroup(Generic[MemberT]):
+    """The state of one group. Its dictionaries hold values, so that copies are flat."""
+
+    __slots__ = (
+        "assignment_epoch",
+        "assignment_wall_ms",
+        "checked_version",
+        "epoch",
+        "group_id",
+        "members",
+        "metadata_hash",
+        "owners",
+        "targets",
+    )
+
+    kind: ClassVar[GroupKind]
+    member_type: ClassVar[type[Any]]
+
+    def __init__(self, group_id: str) -> None:
+        self.group_id = group_id
+        self.epoch = FIRST_EPOCH
+        self.metadata_hash = 0
+        """Of the group's topics, when the epoch began."""
+        self.checked_version = NOT_CHECKED
+        """The version of the `TopicsView` with which that hash was last found to be right."""
+        self.assignment_epoch = FIRST_EPOCH
+        self.assignment_wall_ms = 0
+        self.members: dict[str, MemberT] = {}
+        self.targets: dict[str, Target] = {}
+        """The target assignment, by member id."""
+        self.owners: dict[Hashable, str] = {}
+        """The member ids of those who have one of the `claims`, or have to give it up still."""
+
+    def copy(self) -> Self:
+        """One that can be changed independently."""
+        made = copy(self)
+        for name in (*ModernGroup.__slots__, *self.__slots__):
+            if isinstance(value := getattr(self, name), dict):
+                setattr(made, name, value.copy())
+        return made
+
+    @property
+    def state(self) -> str:
+        """The state, by the name that clients are told."""
+        if not self.members:
+            return EMPTY
+        if self.epoch > self.assignment_epoch:
+            return ASSIGNING
+        if all(member.has_reached(self.assignment_epoch) for member in self.members.values()):
+            return STABLE
+        return RECONCILING
+
+    def member(self, member_id: str) -> MemberT:
+        """The member. Raises KafkaError 25."""
+        member = self.members.get(member_id)
+        if member is None:
+            raise KafkaError(
+                ErrorCode.UNKNOWN_MEMBER_ID,
+                f"Member {member_id} is not a member of group {self.group_id}.",
+            )
+        return member
+
+    # -- topics -----------------------------------------------------------------------------------
+
+    def subscribed_topics(self, member: MemberT) -> frozenset[str]:
+        """The topics that a member asks for; some may not exist."""
+        return frozenset(member.metadata.subscribed_topic_names)
+
+    def all_subscribed_topics(self) -> frozenset[str]:
+        """The topics that somebody asks for."""
+        return frozenset().union(*{self.subscribed_topics(each) for each in self.members.values()})
+
+    def is_subscribed_to(self, topic: str) -> bool:
+        """Whether offsets of `topic` are in use by members."""
+        return any(topic in self.subscribed_topics(member) for member in self.members.values())
+
+    def hash_topics(self, topics: TopicsView) -> int:
+        """What `metadata_hash` would be in an epoch that begins now."""
+        return topics.metadata_hash(self.all_subscribed_topics())
+
+    def source_of(self, topic: str, topic_id: UUID) -> Source:
+        """Under what assignments list the partitions of a topic."""
+        return topic_id
+
+    # -- who has what -----------------------------------------------------------------------------
+
+    def claims(self, member: MemberT, source: Source, index: int) -> Iterable[Hashable]:
+        """What no other member may have while this one has that partition."""
+        return ((source, index),)
+
+    def is_free_for(self, member: MemberT, source: Source, index: int) -> bool:
+        """Whether no other member stands in the way of this one's getting that partition."""
+        own = member.member_id
+        return all(self.owners.get(each, own) == own for each in self.claims(member, source, index))
+
+    def _all_claims(self, member: MemberT) -> Iterator[Hashable]:
+        for source, index in member.assignment.held():
+            yield from self.claims(member, source, index)
+
+    # -- records ----------------------------------------------------------------------------------
+
+    def replay(self, record: CoordinatorRecord) -> None:
+        """Take in one record of this group.
+
+        After compaction the records of a group stand in the order of their last change, so each is
+        taken for itself: a member's partitions may come before its subscription, and tombstones for
+        what was never seen.
+        """
+        types = self.kind.records
+        key: Any = record.key
+        value: Any = record.value
+        if type(key) is types.member_key:
+            self._set_metadata(key.member_id, value)
+        elif type(key) is types.current_key:
+            self._set_assignment(key.member_id, value)
+        elif type(key) is types.target_key:
+            if value is None:
+                self.targets.pop(key.member_id, None)
+            else:
+                self.targets[key.member_id] = types.read_target(value)
+        elif type(key) is types.epoch_key and value is not None:
+            self.epoch, self.metadata_hash = value.epoch, value.metadata_hash
+        elif type(key) is types.target_epoch_key:
+            self.assignment_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
+            self.assignment_wall_ms = 0 if value is None else value.assignment_timestamp
+
+    def _set_metadata(self, member_id: str, value: Message | None) -> None:
+        member = self.members.pop(member_id, None)
+        if member is not None:
+            self._release(member)
+        if value is not None:
+            assignment = CurrentAssignment() if member is None else member.assignment
+            self._admit(self.member_type(member_id, value, assignment))
+
+    def _set_assignment(self, member_id: str, value: Message | None) -> None:
+        types = self.kind.records
+        member = self.members.get(member_id)
+        if member is not None:
+            self._release(member)
+        elif value is None:
+            return
+        # Without a member, its subscription has changed since and stands behind this record.
+        metadata = types.member_value() if member is None else member.metadata
+        assignment = CurrentAssignment() if value is None else types.read_current(value)
+        self._admit(self.member_type(member_id, metadata, assignment))
+
+    def _admit(self, member: MemberT) -> None:
+        self.members[member.member_id] = member
+        self.owners.update(dict.fromkeys(self._all_claims(member), member.member_id))
+
+    def _release(self, member: MemberT) -> None:
+        for claim in self._all_claims(member):
+            if self.owners.get(claim) == member.member_id:
+                del self.owners[claim]
+
+    def epoch_value(self, epoch: int, metadata_hash: int) -> Any:
+        """The value of the record that begins an epoch."""
+        return self.kind.records.epoch_value(epoch=epoch, metadata_hash=metadata_hash)
+
+    def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
+        """The records that remove what the group has kept about topics that are gone."""
+        return ()
+
+    def member_tombstones(self, member_id: str) -> Iterator[CoordinatorRecord]:
+        """The member is gone."""
+        types = self.kind.records
+        for key_type in (types.current_key, types.target_key, types.member_key):
+            yield CoordinatorRecord(key_type(group_id=self.group_id, member_id=member_id), None)
+
+    def tombstones(self) -> Iterator[CoordinatorRecord]:
+        """The group is gone with its members; the tombstone of its epoch ends it."""
+        for member_id in self.members:
+            yield from self.member_tombstones(member_id)
+        for key in self._keys():
+            yield CoordinatorRecord(key, None)
+
+    def _keys(self) -> Iterable[Message]:
+        """Of the records that are no member's, in the order in which Kafka deletes them."""
+        raise NotImplementedError

@@ -1,0 +1,50 @@
+"""The refusals that heartbeats of all modern groups share."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.modern.member import ModernMember
+    from minikafka.server.coordinators.group.modern.reconciliation import Owned
+
+JOIN_EPOCH = 0
+LEAVE_EPOCH = -1
+
+
+def require(condition: bool, reason: str) -> None:
+    """Raises KafkaError 42 with this reason."""
+    if not condition:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
+
+
+def check_names(group_id: str, member_id: str | None, rack_id: str | None) -> None:
+    """Raises KafkaError 42 if one that is given is empty, or blank."""
+    require(bool(group_id.strip()), "GroupId can't be empty.")
+    require(member_id is None or bool(member_id.strip()), "MemberId can't be empty.")
+    require(rack_id is None or bool(rack_id.strip()), "RackId can't be empty.")
+
+
+def check_epoch(group: ModernGroup[Any], member: ModernMember, received: int, owned: Owned) -> None:
+    """Raises KafkaError 110 unless the member is where we believe it to be.
+
+    The answer with a new epoch may have been lost: who comes with the previous one, and has nothing
+    that it may not have, goes on.
+    """
+    assignment = member.assignment
+    current = assignment.epoch
+    if received == current:
+        return
+    is_previous = received < current and received == assignment.previous_epoch
+    if is_previous and owned is not None and assignment.covers(owned):
+        return
+    compared = "greater" if received > current else "smaller"
+    raise KafkaError(
+        ErrorCode.FENCED_MEMBER_EPOCH,
+        f"The {group.kind.name} group member has a {compared} member epoch ({received}) than the "
+        f"one known by the group coordinator ({current}). The member must abandon all its "
+        "partitions and rejoin.",
+    )

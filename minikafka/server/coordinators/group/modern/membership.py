@@ -1,0 +1,115 @@
+"""Members of a modern group join, change and leave; the epochs and assignments that follow.
+
+A change of subscriptions or topics begins a group epoch. When a target assignment for it is due,
+the next heartbeat makes it, whichever member sends it. Each member takes its next step towards the
+target with its own heartbeat.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group.modern.member import MemberState
+from minikafka.server.coordinators.group.modern.reconciliation import drop_topics, reconcile
+from minikafka.server.coordinators.group.state import REBALANCE
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+    from minikafka.server.coordinators.group.modern.member import CurrentAssignment, ModernMember
+    from minikafka.server.coordinators.group.modern.reconciliation import Owned
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def require_room(state: GroupsState, group: ModernGroup[Any], member_id: str) -> None:
+    """Raises KafkaError 81 when this is no member, and the group has no place for one more."""
+    if member_id in group.members:
+        return
+    max_size = state.settings.value(group.kind.max_size_key)
+    if len(group.members) >= max_size:
+        raise KafkaError(
+            ErrorCode.GROUP_MAX_SIZE_REACHED,
+            f"The {group.kind.name} group has reached its maximum capacity of {max_size} members.",
+        )
+
+
+def begin_epoch(state: GroupsState, draft: GroupDraft[Any]) -> None:
+    """The target assignment is outdated from now on."""
+    draft.set_epoch(draft.group.epoch + 1, draft.group.hash_topics(state.topics))
+
+
+def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
+    """Whether the group's topics are other ones than when its epoch began."""
+    if group.checked_version == state.topics.version:
+        return False
+    if group.hash_topics(state.topics) != group.metadata_hash:
+        return True
+    group.checked_version = state.topics.version
+    return False
+
+
+def next_assignment(
+    group: ModernGroup[Any], member: ModernMember, owned: Owned
+) -> CurrentAssignment:
+    """A member's next step towards its target."""
+    target = group.targets.get(member.member_id, {})
+    is_free = partial(group.is_free_for, member)
+    return reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
+
+
+def next_assignment_of_subscriber(
+    state: GroupsState,
+    group: ModernGroup[Any],
+    member: ModernMember,
+    owned: Owned,
+    *,
+    resubscribes: bool,
+) -> CurrentAssignment:
+    """The same where members choose their topics: an outdated target may have some that this one
+    does not read any more."""
+    if not resubscribes:
+        if member.has_reached(group.assignment_epoch):
+            return member.assignment  # the usual heartbeat
+        if group.epoch <= group.assignment_epoch:
+            return next_assignment(group, member, owned)
+    subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
+    outdated = group.targets.get(member.member_id, {})
+    target = {topic_id: each for topic_id, each in outdated.items() if topic_id in subscribed}
+    is_free = partial(group.is_free_for, member)
+    reached = reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
+    return drop_topics(reached, subscribed, owned) if resubscribes else reached
+
+
+def set_assignment(
+    state: GroupsState,
+    draft: GroupDraft[Any],
+    member: ModernMember,
+    assignment: CurrentAssignment,
+    now: CurrentTime,
+) -> None:
+    """Give a member these partitions; what it must give up it must do in its rebalance timeout."""
+    if assignment is member.assignment or assignment == member.assignment:
+        return
+    draft.set_assignment(member.member_id, assignment)
+    if assignment.state is MemberState.UNREVOKED_PARTITIONS:
+        schedule_rebalance_timeout(state, draft.group.group_id, member, now.monotonic_ms)
+
+
+def schedule_rebalance_timeout(
+    state: GroupsState, group_id: str, member: ModernMember, now_ms: int
+) -> None:
+    """The member has to do its part in this time, or it is taken out."""
+    due_ms = now_ms + member.metadata.rebalance_timeout_ms
+    state.timer.schedule((REBALANCE, group_id, member.member_id), due_ms)
+
+
+def remove_members(state: GroupsState, draft: GroupDraft[Any], member_ids: Collection[str]) -> None:
+    """Take members out; a group epoch begins."""
+    for member_id in member_ids:
+        draft.remove_member(member_id)
+    begin_epoch(state, draft)

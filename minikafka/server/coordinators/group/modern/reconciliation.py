@@ -1,0 +1,98 @@
+"""How a member comes from what it has to what the target assignment gives it (KIP-848).
+
+First it gives up what it must lose, and says so; only then it reaches the target's epoch and gets
+what is new, as soon as nobody else has it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypeAlias
+
+from minikafka.server.coordinators.group.modern.member import CurrentAssignment, MemberState
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+
+    from minikafka.server.coordinators.group.modern.member import Partitions, Source, Target
+
+Owned: TypeAlias = "Mapping[Source, Collection[int]] | None"
+"""What a member says that it has; None when it says nothing, because nothing has changed."""
+
+
+def reconcile(
+    current: CurrentAssignment,
+    target: Target,
+    target_epoch: int,
+    owned: Owned,
+    is_free: Callable[[Source, int], bool],
+) -> CurrentAssignment:
+    """The next step of a member, or `current` when there is none yet.
+
+    `is_free` says whether nobody else has a partition.
+    """
+    epoch = current.epoch
+    if current.state is MemberState.STABLE and epoch == target_epoch:
+        return current
+    if current.state is MemberState.UNREVOKED_PARTITIONS and _owns_any(owned, current.revoking):
+        return current
+    kept, revoking = _split(current, target)
+    if revoking and _owns_any(owned, revoking):
+        return CurrentAssignment(epoch, epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoking)
+    waits = False
+    for source, indexes in target.items():
+        had = current.partitions.get(source, {})
+        for index in indexes:
+            if index in had:
+                continue
+            if is_free(source, index):
+                kept.setdefault(source, {})[index] = target_epoch
+            else:
+                waits = True
+    state = MemberState.UNRELEASED_PARTITIONS if waits else MemberState.STABLE
+    reached = CurrentAssignment(target_epoch, current.epoch, state, kept)
+    if reached._replace(previous_epoch=current.previous_epoch) == current:
+        return current
+    return reached
+
+
+def drop_topics(
+    current: CurrentAssignment, subscribed: Collection[Source], owned: Owned
+) -> CurrentAssignment:
+    """A member has other topics now: take from it what it does not read any more, even if there is
+    no new target yet or it is still giving up other partitions."""
+    wanted = {each: list(had) for each, had in current.partitions.items() if each in subscribed}
+    kept, dropped = _split(current, wanted)
+    if not dropped:
+        return current
+    if not _owns_any(owned, dropped):
+        return current._replace(partitions=kept)
+    for source, epochs in current.revoking.items():
+        dropped.setdefault(source, {}).update(epochs)
+    return current._replace(
+        state=MemberState.UNREVOKED_PARTITIONS,
+        partitions=kept,
+        revoking=dropped,
+    )
+
+
+def _split(
+    current: CurrentAssignment, target: Target
+) -> tuple[dict[Source, dict[int, int]], dict[Source, dict[int, int]]]:
+    """What the member has and may keep, and what it has to give up."""
+    kept: dict[Source, dict[int, int]] = {}
+    revoking: dict[Source, dict[int, int]] = {}
+    for source, epochs in current.partitions.items():
+        wanted = set(target.get(source, ()))
+        for index, epoch in epochs.items():
+            side = kept if index in wanted else revoking
+            side.setdefault(source, {})[index] = epoch
+    return kept, revoking
+
+
+def _owns_any(owned: Owned, partitions: Partitions) -> bool:
+    """Whether the member still has some of these; who says nothing still has all of them."""
+    if owned is None:
+        return bool(partitions)
+    return any(
+        not epochs.keys().isdisjoint(owned.get(source, ())) for source, epochs in partitions.items()
+    )

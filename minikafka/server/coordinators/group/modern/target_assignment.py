@@ -1,0 +1,32 @@
+"""The target assignment of a modern group: when a new one is due, and how it is written."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+    from minikafka.server.coordinators.group.modern.member import Target
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def is_due(state: GroupsState, group: ModernGroup[Any], now: CurrentTime) -> bool:
+    """Whether there is something to assign, and the last assignment is old enough."""
+    if group.epoch <= group.assignment_epoch:
+        return False
+    interval_ms = state.configs.number(group.group_id, group.kind.assignment_interval_key)
+    # A wall clock may be set back.
+    return not 0 <= now.wall_ms - group.assignment_wall_ms < interval_ms
+
+
+def write(draft: GroupDraft[Any], targets: Mapping[str, Target], now: CurrentTime) -> None:
+    """Make `targets`, by member id, the target assignment of the present group epoch."""
+    group = draft.group
+    for member_id, target in targets.items():
+        if target != group.targets.get(member_id):
+            draft.set_target(member_id, target)
+    draft.set_target_epoch(group.epoch, now.wall_ms)

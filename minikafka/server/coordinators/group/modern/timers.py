@@ -1,0 +1,48 @@
+"""Deadlines of modern groups: silent members, and members that give nothing up.
+
+A deadline is not taken back when it is met: what falls due is looked at by what is true then. So an
+append that fails leaves nobody unwatched.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.server.coordinators.group.log_lines import REBALANCE_TIMED_OUT, SESSION_TIMED_OUT
+from minikafka.server.coordinators.group.modern.member import MemberState
+from minikafka.server.coordinators.group.modern.membership import schedule_rebalance_timeout
+from minikafka.server.coordinators.group.state import REBALANCE, SESSION
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import Decision
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.state import GroupsState
+    from minikafka.server.coordinators.timer import Key
+
+_RETRY_MS = 1000
+"""How long after a failed append a member is taken out again."""
+
+
+def watch_members(state: GroupsState, group: ModernGroup[Any], now_ms: int) -> None:
+    """The group has just been loaded: from now on its members must show that they live."""
+    for member in group.members.values():
+        state.extend_modern_session(group, member, now_ms)
+        if member.assignment.state is MemberState.UNREVOKED_PARTITIONS:
+            schedule_rebalance_timeout(state, group.group_id, member, now_ms)
+
+
+def overdue_members(
+    state: GroupsState, group: ModernGroup[Any], expired: Key, decision: Decision, now_ms: int
+) -> dict[str, None]:
+    """Who is out by the deadline `expired`, or by another that is due: they make one epoch."""
+    overdue: dict[str, None] = {}
+    for member_id, member in group.members.items():
+        owes_step = member.is_classic or member.assignment.state is MemberState.UNREVOKED_PARTITIONS
+        for kind, counts in ((SESSION, True), (REBALANCE, owes_step)):
+            key = (kind, group.group_id, member_id)
+            if (key == expired or state.timer.take(key, now_ms)) and counts:
+                overdue[member_id] = None
+                line = SESSION_TIMED_OUT if kind == SESSION else REBALANCE_TIMED_OUT
+                decision.log(line, group.group_id, member_id, member.metadata.client_host)
+                state.timer.schedule(key, now_ms + _RETRY_MS)
+    return overdue

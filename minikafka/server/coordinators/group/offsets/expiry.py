@@ -1,0 +1,124 @@
+"""Expiry of committed offsets, and of groups that have neither members nor offsets.
+
+A group without members keeps its offsets for `offsets.retention.minutes` from when its last member
+left; a consumer that never joins, from its last commit. A group with members loses only offsets of
+topics that none of them reads, that long after their commit. Share groups never expire.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group.classic.group import (
+    CONSUMER_PROTOCOL_TYPE,
+    ClassicGroup,
+    GroupState,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.state import GroupsState
+
+_MS_PER_MINUTE = 60_000
+
+
+def expire_offsets(
+    state: GroupsState, group_ids: Iterable[str], decision: Decision, now: CurrentTime
+) -> None:
+    """Tombstones for what has expired, group by group."""
+    for group_id in group_ids:
+        if any(state.pending_offsets.partitions(group_id)):
+            continue
+        modern = state.modern_groups.get(group_id)
+        if modern is not None and modern.kind.commits_offsets:
+            _expire_modern_group(state, modern, decision, now)
+        elif modern is None and group_id in state.groups:
+            _expire_group(state, state.groups[group_id], decision, now)
+
+
+def _expire_group(
+    state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
+) -> None:
+    left = _expire(state, group.group_id, partial(_retained_since, group), decision, now)
+    if not left and group.state is GroupState.EMPTY and not group.pending_join_members:
+        decision.records.append(records.group_tombstone(group.group_id))
+
+
+def _expire_modern_group(
+    state: GroupsState, group: ModernGroup[Any], decision: Decision, now: CurrentTime
+) -> None:
+    """An offset is kept from its commit on, and while members read its topic."""
+    used = group.all_subscribed_topics()
+
+    def retained_since(topic: str, value: OffsetCommitValue) -> int | None:
+        return None if topic in used else value.commit_timestamp
+
+    left = _expire(state, group.group_id, retained_since, decision, now)
+    if not left and not group.members:
+        decision.records.extend(group.tombstones())
+
+
+def _expire(
+    state: GroupsState,
+    group_id: str,
+    retained_since: Callable[[str, OffsetCommitValue], int | None],
+    decision: Decision,
+    now: CurrentTime,
+) -> int:
+    """Tombstones for the expired offsets of a group; how many offsets are left."""
+    retention_ms = state.settings.offsets_retention_minutes * _MS_PER_MINUTE
+    left, earlier_count = 0, len(decision.records)
+    for topic, partitions in state.offsets.get(group_id, {}).items():
+        for index, value in partitions.items():
+            base_ms = retained_since(topic, value)
+            if value.expire_timestamp != records.NO_EXPIRY:
+                expired = base_ms is not None and now.wall_ms >= value.expire_timestamp
+            else:
+                expired = base_ms is not None and now.wall_ms - base_ms >= retention_ms
+            if expired:
+                decision.records.append(records.offset_tombstone(group_id, topic, index))
+            else:
+                left += 1
+    if count := len(decision.records) - earlier_count:
+        decision.log("group %s: %d offsets expire (offsets.retention.minutes)", group_id, count)
+    return left
+
+
+def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -> int | None:
+    """When the retention of an offset began (wall ms); None while it must not expire."""
+    if group.protocol_type is None:
+        return value.commit_timestamp
+    if group.state is GroupState.EMPTY:
+        # Records before version 2 do not tell when the group came into its state.
+        return group.timestamp if group.timestamp >= 0 else value.commit_timestamp
+    is_stable_consumer = (
+        group.protocol_type == CONSUMER_PROTOCOL_TYPE and group.state is GroupState.STABLE
+    )
+    if is_stable_consumer and not group.is_subscribed_to(topic):
+        return value.commit_timestamp
+    return None
+
+
+def delete_group(state: GroupsState, group_id: str, decision: Decision) -> None:
+    """Take a group away with everything it committed. Raises KafkaError 68, 69."""
+    group = state.modern_groups.get(group_id) or state.groups.get(group_id)
+    if group is None:
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
+    if group.members or (isinstance(group, ClassicGroup) and group.state is not GroupState.EMPTY):
+        raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
+    for topic, partitions in state.offsets.get(group_id, {}).items():
+        for index in partitions:
+            decision.records.append(records.offset_tombstone(group_id, topic, index))
+    for topic, index in state.pending_offsets.partitions(group_id):
+        decision.records.append(records.offset_tombstone(group_id, topic, index))
+    if isinstance(group, ClassicGroup):
+        decision.records.append(records.group_tombstone(group_id))
+    else:
+        decision.records.extend(group.tombstones())

@@ -1,0 +1,94 @@
+"""TxnOffsetCommit: offsets that become a group's when a transaction commits (KIP-98, KIP-447).
+
+Who commits here is a producer; the consumer that it acts for, if it names one, must belong to the
+present generation.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+)
+from minikafka.protocol.types import ZERO_UUID
+from minikafka.server.coordinators.group.modern.offset_validation import (
+    check_commit,
+    require_offsets,
+)
+from minikafka.server.coordinators.group.offsets.commits import OffsetWriter
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.group.classic.group import ClassicGroup
+    from minikafka.server.coordinators.group.modern.group import ModernGroup
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def commit(
+    state: GroupsState,
+    request: TxnOffsetCommitRequest,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Stage the offsets of topics that exist. Raises KafkaError 3, 22, 25, 69, 82 for all."""
+    names = [topic.name for topic in request.topics]
+    ids = state.topics.ids(names)
+    if any(name not in ids for name in names):  # deleted while the transaction was verified
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    group = state.groups.get(request.group_id)
+    modern = state.modern_groups.get(request.group_id)
+    if modern is not None:
+        _check_modern_group_member(modern, request, ids)
+    elif group is not None:
+        _check_member(group, request)
+    elif request.generation_id >= 0:
+        raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
+    decision.producer = request.producer_id, request.producer_epoch
+    writer = OffsetWriter(state, request.group_id, decision, now.wall_ms)
+    response = TxnOffsetCommitResponse()
+    for topic in request.topics:
+        answers = [
+            TxnOffsetCommitResponsePartition(
+                partition_index=partition.partition_index,
+                error_code=writer.write(topic.name, ZERO_UUID, partition),
+            )
+            for partition in topic.partitions
+        ]
+        response.topics.append(TxnOffsetCommitResponseTopic(name=topic.name, partitions=answers))
+    decision.answer(waiter, response)
+
+
+def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
+    """Raises KafkaError 22, 25, 82."""
+    names_member = request.member_id or request.group_instance_id is not None
+    if request.generation_id >= 0 or names_member:
+        group.check_member(request.member_id, request.group_instance_id)
+        group.check_generation(request.generation_id)
+
+
+def _check_modern_group_member(
+    group: ModernGroup[Any], request: TxnOffsetCommitRequest, ids: dict[str, UUID]
+) -> None:
+    """Raises KafkaError 22, 25, 69."""
+    require_offsets(group)
+    if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
+        return
+    partitions = [
+        (topic.name, ids[topic.name], partition.partition_index)
+        for topic in request.topics
+        for partition in topic.partitions
+    ]
+    try:
+        check_commit(group, request.member_id, request.generation_id, partitions)
+    except KafkaError as error:
+        if error.code is ErrorCode.STALE_MEMBER_EPOCH:
+            raise KafkaError(ErrorCode.ILLEGAL_GENERATION) from error
+        raise

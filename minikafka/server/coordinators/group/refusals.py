@@ -1,0 +1,72 @@
+"""When the log refuses the records of a decision, its other changes are undone.
+
+Records are all that makes a modern group, so it is as it was, and `modern.timers` try again. A
+classic group is changed while deciding; it goes on as it is, unless the refused records were to
+make it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
+from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
+from minikafka.server.coordinators.group.kinds import MODERN_GROUP_RECORDS
+from minikafka.server.coordinators.group.state import JOIN, SYNC
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from minikafka.server.coordinators.decision import CurrentTime, Decision
+    from minikafka.server.coordinators.group.classic.group import ClassicGroup
+    from minikafka.server.coordinators.group.state import GroupsState
+
+_UNRECORDED_GENERATION = 0
+
+
+def take_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
+    """Leave the state as if this had not been decided; who waited for it is added to the answers,
+    all of which are going to be errors."""
+    for record in decision.records:
+        key: Any = record.key
+        if key.api_key in MODERN_GROUP_RECORDS:
+            if key.group_id not in state.modern_groups:
+                state.forget_modern_group(key.group_id)
+            elif key.group_id in state.groups:
+                # It was about to turn classic.
+                _forget(state, state.groups[key.group_id], decision)
+        elif isinstance(key, GroupMetadataKey) and key.group in state.groups:
+            group = state.groups[key.group]
+            if record.value is None:
+                _call_again(state, group, now)
+            elif _is_first(record.value):
+                _forget(state, group, decision)
+
+
+def _is_first(value: object) -> bool:
+    return isinstance(value, GroupMetadataValue) and value.generation == _UNRECORDED_GENERATION
+
+
+def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None:
+    """A group that never came to be."""
+    del state.groups[group.group_id]
+    modern = state.modern_groups.get(group.group_id)
+    watched = () if modern is None else modern.members
+    for member_id in (*group.members, *group.pending_join_members):
+        if member_id not in watched:
+            state.end_session(group, member_id)
+    state.timer.cancel((JOIN, group.group_id))
+    state.timer.cancel((SYNC, group.group_id))
+    for waiter in group.waiters():
+        decision.answer(waiter, None)
+
+
+def _call_again(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
+    """A group that was to go, or to become a modern group: whoever waits in it is being told."""
+    for member in group.members.values():
+        group.take_join(member)
+        member.sync_waiter = None
+        state.extend_session(group, member, now.monotonic_ms)
+    if group.is_preparing:
+        due_ms = now.monotonic_ms + group.rebalance_timeout_ms
+        state.timer.schedule((JOIN, group.group_id), due_ms)

@@ -1,0 +1,170 @@
+"""Records of `__consumer_offsets` change the state: when loading, and right after each append."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.records.group.group_metadata_key import GroupMetadataKey
+from minikafka.protocol.records.group.group_metadata_value import GroupMetadataValue
+from minikafka.protocol.records.group.legacy_offset_commit_key import LegacyOffsetCommitKey
+from minikafka.protocol.records.group.legacy_offset_commit_value import LegacyOffsetCommitValue
+from minikafka.protocol.records.group.offset_commit_key import OffsetCommitKey
+from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+from minikafka.server.coordinators.group.classic.group import ClassicGroup, GroupState
+from minikafka.server.coordinators.group.classic.member import Member
+from minikafka.server.coordinators.group.kinds import MODERN_GROUP_RECORDS, group_type
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CoordinatorRecord
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def replay(state: GroupsState, record: CoordinatorRecord, wall_ms: int) -> None:
+    """Take one record in; `wall_ms` is when it was written."""
+    key, value = record.key, record.value
+    if isinstance(key, (OffsetCommitKey, LegacyOffsetCommitKey)):
+        if state.pending_offsets:
+            _overtake_pending(state, key, is_deletion=value is None)
+        if value is None:
+            _forget_offset(state, key)
+        else:
+            _keep_offset(state, key, _current_form(value), wall_ms)
+    elif isinstance(key, GroupMetadataKey):
+        if value is None:
+            state.groups.pop(key.group, None)
+        else:
+            assert isinstance(value, GroupMetadataValue)
+            state.forget_modern_group(key.group)
+            group = state.groups.get(key.group)
+            if group is None:
+                group = state.groups[key.group] = ClassicGroup(key.group, wall_ms)
+            restore(group, value)
+    elif key.api_key in MODERN_GROUP_RECORDS:
+        _replay_modern_group(state, record)
+
+
+def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
+    key: Any = record.key
+    wanted = group_type(key.api_key)
+    group = state.find(wanted, key.group_id)
+    if group is None:
+        if record.value is None:
+            return
+        # The tombstone of the classic group that it was may have been compacted away.
+        state.groups.pop(key.group_id, None)
+        group = state.modern_groups[key.group_id] = wanted(key.group_id)
+    group.replay(record)
+    if record.value is None and type(key) is group.kind.records.epoch_key:
+        state.forget_modern_group(key.group_id)
+
+
+def _overtake_pending(
+    state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey, *, is_deletion: bool
+) -> None:
+    """What open transactions have for this partition is older."""
+    overtake = state.pending_offsets.remove if is_deletion else state.pending_offsets.overtake
+    overtake(key.group, (key.topic, key.partition))
+
+
+def replay_in_transaction(state: GroupsState, producer_id: int, record: CoordinatorRecord) -> None:
+    """Keep an offset of an open transaction back until its marker; its group is there already."""
+    key, value = record.key, record.value
+    if isinstance(key, OffsetCommitKey) and isinstance(value, OffsetCommitValue):
+        state.pending_offsets.add(producer_id, key.group, (key.topic, key.partition), record)
+        if not state.has(key.group):
+            state.groups[key.group] = ClassicGroup(key.group, value.commit_timestamp)
+
+
+def replay_end_transaction(
+    state: GroupsState, producer_id: int, wall_ms: int, *, committed: bool
+) -> None:
+    """The marker has come: its offsets count from now on, or never."""
+    for record in state.pending_offsets.end(producer_id, committed=committed):
+        assert isinstance(record.key, OffsetCommitKey), "no other record is kept back"
+        assert record.value is not None, "a deletion is no commit"
+        _keep_offset(state, record.key, _current_form(record.value), wall_ms)
+
+
+def _current_form(value: object) -> OffsetCommitValue:
+    if isinstance(value, LegacyOffsetCommitValue):
+        return OffsetCommitValue(
+            offset=value.offset, metadata=value.metadata, commit_timestamp=value.commit_timestamp
+        )
+    assert isinstance(value, OffsetCommitValue)
+    return value
+
+
+def _keep_offset(
+    state: GroupsState,
+    key: OffsetCommitKey | LegacyOffsetCommitKey,
+    value: OffsetCommitValue,
+    wall_ms: int,
+) -> None:
+    # One id for all offsets in a topic: a copy for each would be a sixth of what they take.
+    value.topic_id = state.topic_ids.setdefault(value.topic_id, value.topic_id)
+    topics = state.offsets.setdefault(key.group, {})
+    topics.setdefault(key.topic, {})[key.partition] = value
+    if not state.has(key.group):
+        # A simple consumer: it commits without ever joining.
+        state.groups[key.group] = ClassicGroup(key.group, wall_ms)
+
+
+def _forget_offset(state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey) -> None:
+    topics = state.offsets.get(key.group, {})
+    partitions = topics.get(key.topic, {})
+    partitions.pop(key.partition, None)
+    if not partitions:
+        topics.pop(key.topic, None)
+    if not topics:
+        state.offsets.pop(key.group, None)
+
+
+def restore(group: ClassicGroup, value: GroupMetadataValue) -> None:
+    """Make the group what the record says.
+
+    A live group is that already but for assignments and state; its members keep all the protocols
+    they named (the record has only the one that was chosen) and their parked requests. A record
+    without members that begins no generation (the first record of a group, whose first member may
+    have joined meanwhile) changes no membership.
+    """
+    begins = value.generation > group.generation
+    group.generation = max(group.generation, value.generation)
+    if value.protocol_type:
+        group.protocol_type = value.protocol_type
+    if value.members:
+        _restore_members(group, value)
+        if not group.is_preparing:
+            # A consumer group that has just turned classic goes on with its rebalance.
+            group.state = GroupState.STABLE
+            group.timestamp = value.current_state_timestamp
+    elif begins:
+        for member_id in list(group.members):
+            group.remove(member_id)
+        group.protocol = group.leader = None
+        group.state = GroupState.EMPTY
+        group.timestamp = value.current_state_timestamp
+        group.update_subscribed_topics()
+
+
+def _restore_members(group: ClassicGroup, value: GroupMetadataValue) -> None:
+    named = {member.member_id for member in value.members}
+    for member_id in [each for each in group.members if each not in named]:
+        group.remove(member_id)
+    for recorded in value.members:
+        member = group.members.get(recorded.member_id)
+        if member is None:
+            member = Member(
+                recorded.member_id,
+                instance_id=recorded.group_instance_id,
+                client_id=recorded.client_id,
+                client_host=recorded.client_host,
+                # Records of version 0 know no rebalance timeout.
+                rebalance_timeout_ms=max(recorded.rebalance_timeout, 0) or recorded.session_timeout,
+                session_timeout_ms=recorded.session_timeout,
+                protocols=[(value.protocol or "", recorded.subscription)],
+            )
+            group.add(member, value.protocol_type)
+        member.assignment = recorded.assignment
+    group.protocol = value.protocol
+    group.leader = value.leader
+    group.update_subscribed_topics()

@@ -1,0 +1,130 @@
+"""A share group: a modern group that knows which of its partitions have a state.
+
+    initializing  the share coordinator may or may not have a state yet
+    initialized   it has one: the partition is assigned
+    deleting      it may have states of this topic still, which are not wanted any more
+
+Each step is written before the share coordinator is asked, so that no state is ever lost sight of.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+
+from minikafka.protocol.records.group.share_group_state_partition_metadata_key import (
+    ShareGroupStatePartitionMetadataKey,
+)
+from minikafka.protocol.records.group.share_group_state_partition_metadata_value import (
+    ShareGroupStatePartitionMetadataValue,
+    TopicInfo,
+    TopicPartitionsInfo,
+)
+from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.group.modern.group import EMPTY, NOT_CHECKED, STABLE, ModernGroup
+from minikafka.server.coordinators.group.modern.member import ModernMember
+from minikafka.server.coordinators.group.share.records import SHARE
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable, Mapping
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+
+PartitionSets: TypeAlias = "Mapping[UUID, frozenset[int]]"
+"""Topic id -> partitions."""
+
+
+class PartitionStates(NamedTuple):
+    """How far the partitions of a group are; a value."""
+
+    initializing: PartitionSets
+    initialized: PartitionSets
+    deleting: tuple[UUID, ...]
+
+    @property
+    def topic_ids(self) -> list[UUID]:
+        """The topics of which the share coordinator may have a state."""
+        return list(dict.fromkeys((*self.initialized, *self.initializing, *self.deleting)))
+
+    def has_deleted_topic(self, topics: TopicsView) -> bool:
+        """Whether one of those is gone."""
+        return any(topics.name(topic_id) is None for topic_id in self.topic_ids)
+
+    def record(self, group_id: str, topics: TopicsView) -> CoordinatorRecord:
+        """Without topics that are gone: the share coordinator forgets those by itself."""
+
+        def listed(partitions: PartitionSets) -> list[TopicPartitionsInfo]:
+            return [
+                TopicPartitionsInfo(topic_id=topic_id, topic_name=name, partitions=indexes)
+                for topic_id, name, indexes in topics.named(partitions)
+                if indexes
+            ]
+
+        return CoordinatorRecord(
+            ShareGroupStatePartitionMetadataKey(group_id=group_id),
+            ShareGroupStatePartitionMetadataValue(
+                initializing_topics=listed(self.initializing),
+                initialized_topics=listed(self.initialized),
+                deleting_topics=[
+                    TopicInfo(topic_id=topic_id, topic_name=name)
+                    for topic_id, name, _ in topics.named(dict.fromkeys(self.deleting, ()))
+                ],
+            ),
+        )
+
+
+class ShareGroup(ModernGroup[ModernMember]):
+    """The state of one group."""
+
+    __slots__ = ("partitions",)
+
+    kind = SHARE
+    member_type = ModernMember
+
+    def __init__(self, group_id: str) -> None:
+        super().__init__(group_id)
+        self.partitions = PartitionStates({}, {}, ())
+
+    @property
+    def state(self) -> str:
+        """Nobody ever waits for another."""
+        return STABLE if self.members else EMPTY
+
+    def assignable(self, topics: TopicsView) -> dict[UUID, list[int]]:
+        """The partitions that somebody asks for and that have a state, by topic id."""
+        initialized = self.partitions.initialized
+        subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
+        return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
+
+    def hash_topics(self, topics: TopicsView) -> int:
+        """A partition that has got its state begins an epoch, too."""
+        counts = [len(indexes) for indexes in self.assignable(topics).values()]
+        return topics.metadata_hash(self.all_subscribed_topics(), counts)
+
+    def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
+        """None: partitions are shared."""
+        return ()
+
+    def replay(self, record: CoordinatorRecord) -> None:
+        """Take in one record of this group."""
+        if not isinstance(record.key, ShareGroupStatePartitionMetadataKey):
+            super().replay(record)
+            return
+        value: Any = record.value or ShareGroupStatePartitionMetadataValue()
+        self.partitions = PartitionStates(
+            {each.topic_id: frozenset(each.partitions) for each in value.initializing_topics},
+            {each.topic_id: frozenset(each.partitions) for each in value.initialized_topics},
+            tuple(each.topic_id for each in value.deleting_topics),
+        )
+        self.checked_version = NOT_CHECKED
+
+    def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
+        """The record of its partitions anew, if it names such a topic."""
+        if self.partitions.has_deleted_topic(topics):
+            yield self.partitions.record(self.group_id, topics)
+
+    def _keys(self) -> Iterable[Message]:
+        types = SHARE.records
+        key_types = (types.target_epoch_key, ShareGroupStatePartitionMetadataKey, types.epoch_key)
+        return [key_type(group_id=self.group_id) for key_type in key_types]

@@ -1,0 +1,144 @@
+"""The group coordinator's steps in making and deleting the states of a share group's partitions.
+
+Each takes two decisions: one announces it, the share coordinator is asked
+(`services/share/group_states.py`), and one confirms it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group.modern import membership
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+    from uuid import UUID
+
+    from minikafka.server.coordinators.decision import Decision
+    from minikafka.server.coordinators.group.state import GroupsState
+
+BY_GROUP_CONFIG: Final = -1
+"""The start offset of a partition for which `share.auto.offset.reset` will decide."""
+
+
+class Initialization(NamedTuple):
+    """The states that a group waits for."""
+
+    state_epoch: int
+    start_offsets: dict[UUID, dict[int, int]]
+    """By topic id and partition."""
+
+
+def want(state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[str]) -> None:
+    """All partitions of those topics that exist shall have a state."""
+    group = draft.group
+    initializing, initialized, deleting = group.partitions
+    missing = {}
+    for name, topic_id in state.topics.ids(sorted(names)).items():
+        indexes = frozenset(range(state.topics.partition_count(name)))
+        if without_state := indexes.difference(initialized.get(topic_id, ())):
+            missing[topic_id] = without_state
+    wanted = PartitionStates(
+        {**initializing, **missing},
+        initialized,
+        tuple(topic_id for topic_id in deleting if topic_id not in missing),
+    )
+    # A topic may have been deleted while the group had no coordinator.
+    if wanted != group.partitions or wanted.has_deleted_topic(state.topics):
+        draft.write(wanted.record(group.group_id, state.topics))
+
+
+def awaited(group: ShareGroup) -> Initialization:
+    """A partition that was added to a topic of the group begins with its first record: whatever
+    `share.auto.offset.reset` says, the group was reading the topic when that was written."""
+    initializing, initialized, _ = group.partitions
+    return Initialization(
+        group.epoch,
+        {
+            topic_id: dict.fromkeys(
+                sorted(indexes), 0 if topic_id in initialized else BY_GROUP_CONFIG
+            )
+            for topic_id, indexes in initializing.items()
+        },
+    )
+
+
+def confirm_initialization(
+    state: GroupsState, group_id: str, done: Mapping[UUID, Iterable[int]], decision: Decision
+) -> None:
+    """These partitions have their state. Raises KafkaError 69."""
+    initializing, initialized, deleting = state.require(ShareGroup, group_id).partitions
+    grown = {
+        topic_id: initialized.get(topic_id, frozenset()).union(indexes)
+        for topic_id, indexes in done.items()
+    }
+    left = {
+        topic_id: indexes.difference(grown.get(topic_id, ()))
+        for topic_id, indexes in initializing.items()
+    }
+    confirmed = PartitionStates(left, {**initialized, **grown}, deleting)
+    decision.records.append(confirmed.record(group_id, state.topics))
+
+
+def announce_alteration(
+    state: GroupsState,
+    group_id: str,
+    names: Collection[str],
+    decision: Decision,
+    *,
+    by_config: bool = False,
+) -> Initialization:
+    """Offsets of these topics are going to be set; that makes the group if need be.
+
+    What is initialized stays so: if the alteration fails, the group goes on where it was.
+    An offset that is set `by_config` takes a new epoch, or it would count as a repetition.
+    Raises KafkaError 68, 69.
+    """
+    is_new = not state.has(group_id)
+    group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
+    draft = GroupDraft(group, decision)
+    if by_config and not is_new:
+        membership.begin_epoch(state, draft)
+    want(state, draft, names)
+    if is_new and not decision.records:
+        draft.write(group.partitions.record(group_id, state.topics))
+    return awaited(draft.group)
+
+
+def announce_deletion(
+    state: GroupsState, group_id: str, topic_ids: Collection[UUID] | None, decision: Decision
+) -> list[UUID]:
+    """The states of these topics, or of all, are going to be deleted; returns those that have any.
+
+    Raises KafkaError 68, 69.
+    """
+    partitions = _require_empty(state, group_id).partitions
+    going = {each: None for each in partitions.topic_ids if topic_ids is None or each in topic_ids}
+    if going:
+        initializing, initialized, deleting = partitions
+        announced = PartitionStates(
+            {each: indexes for each, indexes in initializing.items() if each not in going},
+            {each: indexes for each, indexes in initialized.items() if each not in going},
+            tuple(dict.fromkeys((*deleting, *going))),
+        )
+        decision.records.append(announced.record(group_id, state.topics))
+    return list(going)
+
+
+def confirm_deletion(
+    state: GroupsState, group_id: str, done: Collection[UUID], decision: Decision
+) -> None:
+    """These topics have no state any more. Raises KafkaError 69."""
+    partitions = state.require(ShareGroup, group_id).partitions
+    left = tuple(topic_id for topic_id in partitions.deleting if topic_id not in done)
+    decision.records.append(partitions._replace(deleting=left).record(group_id, state.topics))
+
+
+def _require_empty(state: GroupsState, group_id: str) -> ShareGroup:
+    group = state.require(ShareGroup, group_id, missing="Group")
+    if group.members:
+        raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
+    return group

@@ -1,0 +1,75 @@
+"""What all members of a streams group are told beside their tasks. No record has it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.messages.streams_group_heartbeat import (
+    Endpoint,
+    EndpointToPartitions,
+    TopicPartition,
+)
+from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
+from minikafka.server.coordinators.group.streams.topology import inputs
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.group.modern.member import ModernMember
+    from minikafka.server.coordinators.group.streams.group import StreamsGroup
+    from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
+
+
+@dataclass(slots=True)
+class Announcements:
+    """Of one group, since it was last empty or loaded."""
+
+    shutdown_requester: str | None = None
+    """The member that has asked for the end of the whole application."""
+    endpoint_epoch: int = 0
+    """Grows when `partitions_by_endpoint` changes."""
+    endpoint_count: int = 0
+    """Members with an endpoint, when that was last looked at."""
+    group_epoch: int = 0
+    """The group epoch at that time."""
+
+    def note(self, group: StreamsGroup, before: ModernMember | None, after: ModernMember) -> None:
+        """A member's heartbeat has made this of it; others may have gone since the last one."""
+        endpoint = after.metadata.user_endpoint
+        is_same = before is not None and (
+            before.metadata.user_endpoint == endpoint
+            and before.assignment.has_same_partitions(after.assignment)
+        )
+        has_changed = endpoint is not None and not is_same
+        if group.epoch != self.group_epoch:
+            count = sum(each.metadata.user_endpoint is not None for each in group.members.values())
+            has_changed |= count != self.endpoint_count
+            self.group_epoch, self.endpoint_count = group.epoch, count
+        self.endpoint_epoch += has_changed
+
+
+def partitions_by_endpoint(group: StreamsGroup, topics: TopicsView) -> list[EndpointToPartitions]:
+    """For interactive queries: what each member with an endpoint has the state of."""
+    return [
+        EndpointToPartitions(
+            user_endpoint=Endpoint(host=endpoint.host, port=endpoint.port),
+            active_partitions=_partitions(group, topics, member, ACTIVE),
+            standby_partitions=_partitions(group, topics, member, STANDBY),
+        )
+        for member in group.members.values()
+        if (endpoint := member.metadata.user_endpoint) is not None
+    ]
+
+
+def _partitions(
+    group: StreamsGroup, topics: TopicsView, member: ModernMember, role: str
+) -> list[TopicPartition]:
+    assert group.topology is not None, "the first member brings it"
+    found = []
+    for (own_role, subtopology_id), indexes in member.assignment.partitions.items():
+        if own_role == role:
+            for name in inputs(group.topology.subtopologies[subtopology_id]):
+                # A subtopology has as many tasks as its widest topic has partitions.
+                size = topics.partition_count(name)
+                if existing := sorted(index for index in indexes if index < size):
+                    found.append(TopicPartition(topic=name, partitions=existing))
+    return found

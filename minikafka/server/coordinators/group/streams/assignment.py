@@ -1,0 +1,93 @@
+"""The epochs of a streams group, and the target assignment for each."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.coordinators.group.assignors import sticky
+from minikafka.server.coordinators.group.modern import membership, target_assignment
+from minikafka.server.coordinators.group.state import INITIAL_DELAY
+from minikafka.server.coordinators.group.streams.group import (
+    NOT_VALIDATED,
+    StreamsGroup,
+    epoch_value,
+)
+from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
+
+if TYPE_CHECKING:
+    from minikafka.server.coordinators.decision import CurrentTime
+    from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+    from minikafka.server.coordinators.group.modern.member import Target
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def begin_epoch_if_changed(
+    state: GroupsState, draft: GroupDraft[StreamsGroup], *, has_member_changed: bool
+) -> None:
+    """Begin one for a member, for the topics, or for another number of standbys."""
+    group = draft.group
+    assert group.topology is not None, "the first member brings it"
+    is_ready = group.configured(state.topics).obstacle is None
+    validated = group.topology.epoch if is_ready else NOT_VALIDATED
+    standby_count = state.configs.number(group.group_id, "streams.num.standby.replicas")
+    if (
+        has_member_changed
+        or (validated, standby_count) != (group.validated_topology_epoch, group.standby_count)
+        or membership.have_topics_changed(state, group)
+    ):
+        metadata_hash = group.hash_topics(state.topics)
+        value = epoch_value(group.epoch + 1, metadata_hash, validated, standby_count)
+        draft.set(group.kind.records.epoch_key, value)
+
+
+def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> None:
+    """Somebody joins an empty group: others are likely to follow, and each move costs state."""
+    key = (INITIAL_DELAY, group_id)
+    delay_ms = state.configs.number(group_id, "streams.initial.rebalance.delay.ms")
+    if delay_ms and state.timer.due(key) is None:
+        state.timer.schedule(key, now.monotonic_ms + delay_ms)
+
+
+def assign_if_due(
+    state: GroupsState, draft: GroupDraft[StreamsGroup], now: CurrentTime
+) -> str | None:
+    """Make the target assignment of the present epoch; else say what delays it, if anything."""
+    group = draft.group
+    if state.timer.due((INITIAL_DELAY, group.group_id)) is not None:
+        return "initial rebalance delay"
+    if target_assignment.is_due(state, group, now):
+        target_assignment.write(draft, _targets(state, group), now)
+    elif group.epoch > group.assignment_epoch:
+        return "assignment interval"
+    return None
+
+
+def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
+    """A group that is not ready has no tasks."""
+    assert group.topology is not None, "the first member brings it"
+    subtopologies = group.topology.subtopologies
+    counts = group.configured(state.topics).task_counts
+    tasks = [(index, name) for name, count in counts.items() for index in range(count)]
+    stateful = [task for task in tasks if subtopologies[task[1]].state_changelog_topics]
+    threads = {
+        member_id: _thread(member.metadata.process_id, group.targets.get(member_id, {}))
+        for member_id, member in group.members.items()
+    }
+    assigned = sticky.assign(threads, tasks, stateful, group.standby_count)
+    return {member_id: _target(thread) for member_id, thread in assigned.items()}
+
+
+def _thread(process_id: str, target: Target) -> sticky.StreamThread:
+    thread = sticky.StreamThread(process_id, [], [])
+    for (role, subtopology_id), indexes in target.items():
+        tasks = thread.active if role == ACTIVE else thread.standby
+        tasks.extend((index, subtopology_id) for index in indexes)
+    return thread
+
+
+def _target(thread: sticky.StreamThread) -> Target:
+    target: Target = {}
+    for role, tasks in ((ACTIVE, thread.active), (STANDBY, thread.standby)):
+        for index, subtopology_id in sorted(tasks):
+            target.setdefault((role, subtopology_id), []).append(index)
+    return target

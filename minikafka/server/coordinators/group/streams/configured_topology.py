@@ -1,0 +1,123 @@
+"""What follows from a topology and the topics that exist: sizes of internal topics, and tasks.
+
+The sizes are those that Kafka Streams works out with the classic protocol, so an application keeps
+its internal topics when it changes from the one to the other.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TYPE_CHECKING, NamedTuple
+
+from minikafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig
+from minikafka.server.coordinators.group.streams.topology import inputs, listing
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from minikafka.protocol.records.group.streams_group_topology_value import TopicInfo
+    from minikafka.server.coordinators.group.streams.topology import Topology
+
+_DEFAULT_REPLICATION_FACTOR = -1
+
+
+class StatusCode(IntEnum):
+    """What a heartbeat's response can say about a group, beside error 0."""
+
+    STALE_TOPOLOGY = 0
+    MISSING_SOURCE_TOPICS = 1
+    INCORRECTLY_PARTITIONED_TOPICS = 2
+    MISSING_INTERNAL_TOPICS = 3
+    SHUTDOWN_APPLICATION = 4
+    ASSIGNMENT_DELAYED = 5
+
+
+class ConfiguredTopology(NamedTuple):
+    """With an `obstacle`, a status and its text, there are neither tasks nor sizes."""
+
+    task_counts: Mapping[str, int]
+    """By subtopology id."""
+    internal_sizes: Mapping[str, int]
+    """Partitions, by internal topic."""
+    obstacle: tuple[StatusCode, str] | None = None
+    missing_topics: Sequence[CreatableTopic] = ()
+
+
+class _Misfit(Exception):
+    """Topics have numbers of partitions with which the topology cannot run."""
+
+
+def configure(topology: Topology, partition_count: Callable[[str], int]) -> ConfiguredTopology:
+    """`partition_count` tells the size of a topic, 0 if it does not exist."""
+    subtopologies = topology.subtopologies.values()
+    sources = {name: partition_count(name) for each in subtopologies for name in each.source_topics}
+    if absent := [name for name, size in sources.items() if not size]:
+        text = f"Source topics {listing(absent)} are missing."
+        return ConfiguredTopology({}, {}, (StatusCode.MISSING_SOURCE_TOPICS, text))
+    sizes = topology.repartition_sizes(sources)
+
+    def size_of(name: str) -> int:
+        return partition_count(name) or sizes[name]
+
+    internal = {t.name: t for each in subtopologies for t in each.repartition_source_topics}
+    try:
+        _copartition(topology, sizes, size_of)
+        task_counts = {
+            each.subtopology_id: max(map(size_of, inputs(each))) for each in subtopologies
+        }
+        for each in subtopologies:
+            # A table may take its source topic for its changelog.
+            for topic in (t for t in each.state_changelog_topics if t.name not in sources):
+                internal[topic.name] = topic
+                sizes[topic.name] = max(sizes.get(topic.name, 0), task_counts[each.subtopology_id])
+        missing = _missing(internal.values(), sizes, partition_count)
+    except _Misfit as misfit:
+        return ConfiguredTopology({}, {}, (StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(misfit)))
+    if missing:
+        text = f"Internal topics are missing: {listing([topic.name for topic in missing])}"
+        return ConfiguredTopology({}, {}, (StatusCode.MISSING_INTERNAL_TOPICS, text), missing)
+    return ConfiguredTopology(task_counts, sizes)
+
+
+def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[str], int]) -> None:
+    """Give repartition topics the size of those that they are joined with. Raises _Misfit."""
+    for subtopology in topology.subtopologies.values():
+        for group in subtopology.copartition_groups:
+            topics = [
+                subtopology.repartition_source_topics[i] for i in group.repartition_source_topics
+            ]
+            fixed = [subtopology.source_topics[index] for index in group.source_topics]
+            fixed += [topic.name for topic in topics if topic.partitions]
+            if len(set(map(size_of, fixed))) > 1:
+                found = listing({f"{name}={size_of(name)}" for name in fixed})
+                raise _Misfit(
+                    f"Following topics do not have the same number of partitions: [{{{found}}}]"
+                )
+            flexible = [topic.name for topic in topics if not topic.partitions]
+            sizes.update(dict.fromkeys(flexible, max(map(size_of, fixed or flexible), default=0)))
+
+
+def _missing(
+    internal: Iterable[TopicInfo], sizes: Mapping[str, int], partition_count: Callable[[str], int]
+) -> list[CreatableTopic]:
+    """Raises _Misfit for one that exists with another size: growing it would move its keys."""
+    missing = []
+    for topic in internal:
+        found, wanted = partition_count(topic.name), sizes.get(topic.name, 0)
+        if not found:
+            missing.append(_creatable(topic, wanted))
+        elif found != wanted:
+            raise _Misfit(
+                f"Existing topic {topic.name} has different number of partitions: "
+                f"expected {wanted}, found {found}"
+            )
+    return missing
+
+
+def _creatable(topic: TopicInfo, size: int) -> CreatableTopic:
+    return CreatableTopic(
+        name=topic.name,
+        num_partitions=size,
+        replication_factor=topic.replication_factor or _DEFAULT_REPLICATION_FACTOR,
+        configs=[CreatableTopicConfig(name=c.key, value=c.value) for c in topic.topic_configs],
+    )

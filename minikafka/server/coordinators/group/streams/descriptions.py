@@ -1,0 +1,98 @@
+"""StreamsGroupDescribe: a streams group, its topology, and the tasks of its members."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.messages.streams_group_describe import (
+    Assignment,
+    DescribedGroup,
+    Endpoint,
+    KeyValue,
+    Member,
+    Subtopology,
+    TaskIds,
+    TopicInfo,
+    Topology,
+)
+from minikafka.server.coordinators.group.streams.group import StreamsGroup
+from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY, task_ids
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from minikafka.protocol.records.group import streams_group_topology_value as stored
+    from minikafka.server.coordinators.group.modern.member import ModernMember, Source
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+def describe(state: GroupsState, group_id: str) -> DescribedGroup:
+    """One group. Raises KafkaError 69, also for another kind of group."""
+    group = state.require(StreamsGroup, group_id, missing="Group")
+    return DescribedGroup(
+        group_id=group_id,
+        group_state=group.state,
+        group_epoch=group.epoch,
+        assignment_epoch=group.assignment_epoch,
+        topology=_topology(state, group),
+        members=[_member(group, member) for member in group.members.values()],
+    )
+
+
+def _topology(state: GroupsState, group: StreamsGroup) -> Topology | None:
+    """Internal topics have their sizes once the group is ready."""
+    if group.topology is None:
+        return None
+    sizes = group.configured(state.topics).internal_sizes
+    subtopologies = [
+        Subtopology(
+            subtopology_id=subtopology_id,
+            source_topics=sorted(each.source_topics),
+            repartition_sink_topics=sorted(each.repartition_sink_topics),
+            state_changelog_topics=_topics(each.state_changelog_topics, sizes),
+            repartition_source_topics=_topics(each.repartition_source_topics, sizes),
+        )
+        for subtopology_id, each in sorted(group.topology.subtopologies.items())
+    ]
+    return Topology(epoch=group.topology.epoch, subtopologies=subtopologies)
+
+
+def _topics(topics: Iterable[stored.TopicInfo], sizes: Mapping[str, int]) -> list[TopicInfo]:
+    return [
+        TopicInfo(
+            name=topic.name,
+            partitions=sizes.get(topic.name, topic.partitions),
+            replication_factor=topic.replication_factor,
+            topic_configs=[
+                KeyValue(key=each.key, value=each.value) for each in topic.topic_configs
+            ],
+        )
+        for topic in sorted(topics, key=lambda topic: topic.name)
+    ]
+
+
+def _member(group: StreamsGroup, member: ModernMember) -> Member:
+    metadata = member.metadata
+    endpoint = metadata.user_endpoint
+    return Member(
+        member_id=member.member_id,
+        member_epoch=member.assignment.epoch,
+        rack_id=metadata.rack_id,
+        client_id=metadata.client_id,
+        client_host=metadata.client_host,
+        topology_epoch=metadata.topology_epoch,
+        process_id=metadata.process_id,
+        user_endpoint=None
+        if endpoint is None
+        else Endpoint(host=endpoint.host, port=endpoint.port),
+        client_tags=[KeyValue(key=tag.key, value=tag.value) for tag in metadata.client_tags],
+        assignment=_assignment(member.assignment.partitions),
+        target_assignment=_assignment(group.targets.get(member.member_id, {})),
+    )
+
+
+def _assignment(tasks: Mapping[Source, Iterable[int]]) -> Assignment:
+    return Assignment(
+        active_tasks=task_ids(TaskIds, tasks, ACTIVE),
+        standby_tasks=task_ids(TaskIds, tasks, STANDBY),
+    )

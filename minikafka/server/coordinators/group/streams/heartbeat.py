@@ -1,0 +1,261 @@
+"""StreamsGroupHeartbeat: the whole life of a stream thread in its group (KIP-1071).
+
+Member epoch 0 joins and -1 leaves. Tasks are handed over as the partitions of a consumer group are.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from minikafka.protocol.messages.streams_group_heartbeat import (
+    Status,
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
+    TaskIds,
+)
+from minikafka.protocol.records.group.streams_group_member_metadata_value import (
+    Endpoint,
+    KeyValue,
+    StreamsGroupMemberMetadataValue,
+)
+from minikafka.protocol.records.group.streams_group_topology_key import StreamsGroupTopologyKey
+from minikafka.server.coordinators.group import records
+from minikafka.server.coordinators.group.modern import membership
+from minikafka.server.coordinators.group.modern.group_draft import GroupDraft
+from minikafka.server.coordinators.group.modern.heartbeat_validation import (
+    JOIN_EPOCH,
+    LEAVE_EPOCH,
+    check_epoch,
+    require,
+)
+from minikafka.server.coordinators.group.streams import assignment, topology
+from minikafka.server.coordinators.group.streams.announcements import (
+    Announcements,
+    partitions_by_endpoint,
+)
+from minikafka.server.coordinators.group.streams.configured_topology import StatusCode
+from minikafka.server.coordinators.group.streams.group import StreamsGroup
+from minikafka.server.coordinators.group.streams.heartbeat_validation import (
+    check_request,
+    check_tasks,
+)
+from minikafka.server.coordinators.group.streams.records import (
+    ACTIVE,
+    STANDBY,
+    read_tasks,
+    task_ids,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.protocol.messages.create_topics import CreatableTopic
+    from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+    from minikafka.server.coordinators.group.classic.member import Client
+    from minikafka.server.coordinators.group.modern.member import ModernMember, Partitions, Target
+    from minikafka.server.coordinators.group.state import GroupsState
+
+
+class HeartbeatResult(NamedTuple):
+    """What the waiter is answered: the response, and the internal topics to create for it."""
+
+    response: StreamsGroupHeartbeatResponse
+    missing_topics: Sequence[CreatableTopic] = ()
+
+
+def heartbeat(
+    state: GroupsState,
+    request: StreamsGroupHeartbeatRequest,
+    client: Client,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Decide a StreamsGroupHeartbeat. Raises KafkaError 25, 42, 69, 81, 110, 130."""
+    check_request(request)
+    if request.member_epoch == LEAVE_EPOCH:
+        decision.answer(waiter, HeartbeatResult(_leave(state, request, decision)))
+        return
+    member_id = request.member_id
+    owned = None
+    if request.active_tasks is not None:
+        owned = read_tasks(request.active_tasks, request.standby_tasks or ())
+    if request.member_epoch == JOIN_EPOCH:
+        draft, new_topology = _admit(state, request, decision, now)
+    else:
+        draft, new_topology = GroupDraft(_known_group(state, request, owned), decision), None
+    before = draft.group.members.get(member_id)
+    has_changed = draft.set_metadata(member_id, _metadata(request, client, before))
+    if new_topology is not None:
+        draft.set(StreamsGroupTopologyKey, new_topology.value)
+    assignment.begin_epoch_if_changed(state, draft, has_member_changed=has_changed)
+    delayed_by = assignment.assign_if_due(state, draft, now)
+    member = draft.group.members[member_id]
+    reached = membership.next_assignment(draft.group, member, owned)
+    membership.set_assignment(state, draft, member, reached, now)
+    state.extend_modern_session(draft.group, member, now.monotonic_ms)
+    response = _response(state, draft.group, request, before, delayed_by, owned)
+    missing_topics = draft.group.configured(state.topics).missing_topics
+    decision.answer(waiter, HeartbeatResult(response, missing_topics))
+
+
+def _admit(
+    state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision, now: CurrentTime
+) -> tuple[GroupDraft[StreamsGroup], topology.Topology | None]:
+    """The group that a member may join, and its topology if that is to be the group's.
+
+    A classic group without members turns into a streams group, and keeps its offsets.
+    """
+    group_id = request.group_id
+    classic = state.groups.get(group_id)
+    is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
+    group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
+    membership.require_room(state, group, request.member_id)
+    assert request.topology is not None, "the request has been checked"
+    brought = topology.from_request(request.topology)
+    if group.topology is None:
+        brought.check()
+    elif brought.epoch >= group.topology.epoch:
+        require(brought.is_same(group.topology), "Topology updates are not supported yet.")
+    if is_new and classic is not None:
+        decision.records.append(records.group_tombstone(group_id))
+    if not group.members:
+        state.announcements.pop(group_id, None)
+        assignment.begin_initial_delay(state, group_id, now)
+    return GroupDraft(group, decision), brought if group.topology is None else None
+
+
+def _known_group(
+    state: GroupsState, request: StreamsGroupHeartbeatRequest, owned: Target | None
+) -> StreamsGroup:
+    """The group of a member that goes on."""
+    group = state.require(StreamsGroup, request.group_id)
+    check_epoch(group, group.member(request.member_id), request.member_epoch, owned)
+    configured = group.configured(state.topics)
+    if owned and configured.obstacle is None:
+        # What it was given it may name, even if a source topic has been made anew and smaller.
+        given = set(group.members[request.member_id].assignment.held())
+        others = {key: [i for i in each if (key, i) not in given] for key, each in owned.items()}
+        check_tasks(others, configured.task_counts)
+    return group
+
+
+def _leave(
+    state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision
+) -> StreamsGroupHeartbeatResponse:
+    group = state.require(StreamsGroup, request.group_id)
+    member = group.member(request.member_id)
+    _announcements(state, request)
+    membership.remove_members(state, GroupDraft(group, decision), [member.member_id])
+    return StreamsGroupHeartbeatResponse(member_id=member.member_id, member_epoch=LEAVE_EPOCH)
+
+
+def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
+    """Those of the group, with the shutdown that this member may ask for."""
+    found = state.announcements.get(request.group_id)
+    if found is None:
+        found = state.announcements[request.group_id] = Announcements()
+    if request.shutdown_application and found.shutdown_requester is None:
+        found.shutdown_requester = request.member_id
+    return found
+
+
+def _metadata(
+    request: StreamsGroupHeartbeatRequest, client: Client, before: ModernMember | None
+) -> StreamsGroupMemberMetadataValue:
+    """What is known of the member now: null stands for what was said before."""
+    known = StreamsGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
+    timeout_ms = request.rebalance_timeout_ms
+    endpoint, tags = request.user_endpoint, request.client_tags
+    return StreamsGroupMemberMetadataValue(
+        instance_id=None,
+        rack_id=request.rack_id or known.rack_id,
+        client_id=client.client_id,
+        client_host=client.host,
+        rebalance_timeout_ms=known.rebalance_timeout_ms if timeout_ms == -1 else timeout_ms,
+        topology_epoch=known.topology_epoch if request.topology is None else request.topology.epoch,
+        process_id=request.process_id or known.process_id,
+        user_endpoint=(
+            known.user_endpoint
+            if endpoint is None
+            else Endpoint(host=endpoint.host, port=endpoint.port)
+        ),
+        client_tags=(
+            known.client_tags
+            if tags is None
+            else [KeyValue(key=tag.key, value=tag.value) for tag in tags]
+        ),
+    )
+
+
+def _response(
+    state: GroupsState,
+    group: StreamsGroup,
+    request: StreamsGroupHeartbeatRequest,
+    before: ModernMember | None,
+    delayed_by: str | None,
+    owned: Target | None,
+) -> StreamsGroupHeartbeatResponse:
+    member = group.members[request.member_id]
+    current = member.assignment
+    announcements = _announcements(state, request)
+    known = None if request.member_epoch == JOIN_EPOCH else before
+    announcements.note(group, known, member)
+    response = StreamsGroupHeartbeatResponse(
+        member_id=member.member_id,
+        member_epoch=current.epoch,
+        heartbeat_interval_ms=state.configs.number(
+            group.group_id, group.kind.heartbeat_interval_key
+        ),
+        status=_statuses(state, group, member, delayed_by, announcements.shutdown_requester),
+        endpoint_information_epoch=announcements.endpoint_epoch,
+    )
+    if (
+        known is None
+        or not current.has_same_partitions(known.assignment)
+        or (owned is not None and _differ(owned, current.partitions))
+    ):
+        response.active_tasks = task_ids(TaskIds, current.partitions, ACTIVE)
+        response.standby_tasks = task_ids(TaskIds, current.partitions, STANDBY)
+        response.warmup_tasks = []
+    if request.endpoint_information_epoch != announcements.endpoint_epoch:
+        response.partitions_by_user_endpoint = partitions_by_endpoint(group, state.topics)
+    return response
+
+
+def _differ(owned: Target, assigned: Partitions) -> bool:
+    """If so, the response that told the member of its tasks may have been lost."""
+    return {(source, index) for source, indexes in owned.items() for index in indexes} != {
+        (source, index) for source, indexes in assigned.items() for index in indexes
+    }
+
+
+def _statuses(
+    state: GroupsState,
+    group: StreamsGroup,
+    member: ModernMember,
+    delayed_by: str | None,
+    shutdown_requester: str | None,
+) -> list[Status]:
+    """Every response has all that hold."""
+    assert group.topology is not None, "the first member brings it"
+    found = []
+    own_epoch = member.metadata.topology_epoch
+    if own_epoch < group.topology.epoch:
+        text = (
+            f"The member's topology epoch {own_epoch} is behind the group's topology epoch "
+            f"{group.topology.epoch}."
+        )
+        found.append((StatusCode.STALE_TOPOLOGY, text))
+    if delayed_by is not None:
+        text = f"Assignment delayed due to the configured {delayed_by}."
+        found.append((StatusCode.ASSIGNMENT_DELAYED, text))
+    if (obstacle := group.configured(state.topics).obstacle) is not None:
+        found.append(obstacle)
+    if shutdown_requester is not None:
+        text = (
+            f"Streams group member {shutdown_requester} encountered a fatal error and requested a "
+            "shutdown for the entire application."
+        )
+        found.append((StatusCode.SHUTDOWN_APPLICATION, text))
+    return [Status(status_code=int(code), status_detail=text) for code, text in found]

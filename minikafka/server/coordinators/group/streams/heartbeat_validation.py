@@ -1,0 +1,84 @@
+"""Refuses StreamsGroupHeartbeats that are invalid, or ask for what Kafka 4.3 does not have."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.coordinators.group.modern.heartbeat_validation import (
+    JOIN_EPOCH,
+    LEAVE_EPOCH,
+    check_names,
+    require,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.protocol.messages.streams_group_heartbeat import (
+        StreamsGroupHeartbeatRequest,
+        Topology,
+    )
+    from minikafka.server.coordinators.group.modern.member import Target
+
+_LEAVE_STATIC_EPOCH = -2
+
+
+def check_request(request: StreamsGroupHeartbeatRequest) -> None:
+    """Raises KafkaError 42, 130."""
+    require(request.instance_id is None, "Static membership is not yet supported.")
+    require(request.task_offsets is None, "TaskOffsets are not supported yet.")
+    require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")
+    require(not request.warmup_tasks, "WarmupTasks are not supported yet.")
+    check_names(request.group_id, request.member_id, request.rack_id)
+    epoch = request.member_epoch
+    require(epoch != _LEAVE_STATIC_EPOCH, "InstanceId can't be null.")
+    require(
+        epoch >= LEAVE_EPOCH, f"MemberEpoch is {epoch}, but must be greater than or equal to -2."
+    )
+    lists = {
+        "ActiveTasks": request.active_tasks,
+        "StandbyTasks": request.standby_tasks,
+        "WarmupTasks": request.warmup_tasks,
+    }
+    if epoch != JOIN_EPOCH:
+        are_alike = len({tasks is None for tasks in lists.values()}) == 1
+        require(are_alike, "If one task-type is non-null, all must be non-null.")
+        require(request.topology is None, "Topology can only be provided when (re-)joining.")
+        return
+    has_timeout = request.rebalance_timeout_ms != -1
+    require(has_timeout, "RebalanceTimeoutMs must be provided in first request.")
+    for name, tasks in lists.items():
+        require(tasks == [], f"{name} must be empty when (re-)joining.")
+    _check_topology(request.topology)
+
+
+def _check_topology(topology: Topology | None) -> None:
+    if topology is None:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "Topology must be non-null when (re-)joining.")
+    for subtopology in topology.subtopologies:
+        require(
+            not subtopology.source_topic_regex,
+            "Regular expressions for source topics are not supported yet.",
+        )
+        for topic in subtopology.state_changelog_topics:
+            if topic.partitions:
+                raise KafkaError(
+                    ErrorCode.STREAMS_INVALID_TOPOLOGY,
+                    f"Changelog topic {topic.name} must have an undefined partition count, but it "
+                    f"is set to {topic.partitions}.",
+                )
+
+
+def check_tasks(owned: Target, task_counts: Mapping[str, int]) -> None:
+    """Raises KafkaError 42 for tasks that the topology does not have."""
+    for (_, subtopology_id), indexes in owned.items():
+        count = task_counts.get(subtopology_id, 0)
+        require(count > 0, f"Subtopology {subtopology_id} does not exist in the topology.")
+        for index in indexes:
+            if not 0 <= index < count:
+                raise KafkaError(
+                    ErrorCode.INVALID_REQUEST,
+                    f"Task {index} for subtopology {subtopology_id} is invalid. Number of tasks "
+                    f"for this subtopology: {count}",
+                )

@@ -1,0 +1,144 @@
+"""The records and configs of streams groups, as Kafka 4.3 writes and names them.
+
+A task is a partition of a subtopology. In assignments, its source is (role, subtopology id).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, TypeVar
+
+from minikafka.protocol.records.group import (
+    streams_group_current_member_assignment_key as current_key,
+)
+from minikafka.protocol.records.group import (
+    streams_group_current_member_assignment_value as current_value,
+)
+from minikafka.protocol.records.group import streams_group_member_metadata_key as member_key
+from minikafka.protocol.records.group import streams_group_member_metadata_value as member_value
+from minikafka.protocol.records.group import streams_group_metadata_key as epoch_key
+from minikafka.protocol.records.group import streams_group_metadata_value as epoch_value
+from minikafka.protocol.records.group import (
+    streams_group_target_assignment_member_key as target_key,
+)
+from minikafka.protocol.records.group import (
+    streams_group_target_assignment_member_value as target_value,
+)
+from minikafka.protocol.records.group import (
+    streams_group_target_assignment_metadata_key as target_epoch_key,
+)
+from minikafka.protocol.records.group import (
+    streams_group_target_assignment_metadata_value as target_epoch_value,
+)
+from minikafka.server.coordinators.group.modern.kind import GroupKind, RecordTypes
+from minikafka.server.coordinators.group.modern.member import (
+    CurrentAssignment,
+    MemberState,
+    Partitions,
+    Source,
+    Target,
+    with_epochs,
+)
+
+T = TypeVar("T")
+
+ACTIVE: Final = "active"
+STANDBY: Final = "standby"
+
+_TargetValue = target_value.StreamsGroupTargetAssignmentMemberValue
+_CurrentValue = current_value.StreamsGroupCurrentMemberAssignmentValue
+_FIRST_STATE: Final = 1
+"""These records count a member's states from 1, those of consumers from 0."""
+
+
+def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str) -> list[T]:
+    """The tasks of one role as a message or record lists them; each has a `TaskIds` of its own."""
+    make: Any = ids_type
+    return [
+        make(subtopology_id=subtopology_id, partitions=sorted(indexes))
+        for (own_role, subtopology_id), indexes in tasks.items()
+        if own_role == role
+    ]
+
+
+def read_tasks(active: Iterable[Any], standby: Iterable[Any]) -> Target:
+    """The other way round; a subtopology may be listed twice."""
+    tasks: Target = {}
+    for role, listed in ((ACTIVE, active), (STANDBY, standby)):
+        for each in listed:
+            tasks.setdefault((role, each.subtopology_id), []).extend(each.partitions)
+    return tasks
+
+
+def _write_target(target: Target) -> _TargetValue:
+    return _TargetValue(
+        active_tasks=task_ids(target_value.TaskIds, target, ACTIVE),
+        standby_tasks=task_ids(target_value.TaskIds, target, STANDBY),
+    )
+
+
+def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
+    return _CurrentValue(
+        member_epoch=assignment.epoch,
+        previous_member_epoch=assignment.previous_epoch,
+        state=assignment.state + _FIRST_STATE,
+        active_tasks=_write_active(assignment.partitions),
+        standby_tasks=task_ids(current_value.TaskIds, assignment.partitions, STANDBY),
+        active_tasks_pending_revocation=_write_active(assignment.revoking),
+        standby_tasks_pending_revocation=task_ids(
+            current_value.TaskIds, assignment.revoking, STANDBY
+        ),
+    )
+
+
+def _write_active(tasks: Partitions) -> list[current_value.TaskIds]:
+    """Only active tasks commit offsets, so only they have their epochs."""
+    listed = task_ids(current_value.TaskIds, tasks, ACTIVE)
+    for each in listed:
+        each.assignment_epochs = [tasks[ACTIVE, each.subtopology_id][i] for i in each.partitions]
+    return listed
+
+
+def _read_current(value: _CurrentValue) -> CurrentAssignment:
+    return CurrentAssignment(
+        value.member_epoch,
+        value.previous_member_epoch,
+        MemberState(value.state - _FIRST_STATE),
+        _read_with_epochs(value.active_tasks, value.standby_tasks),
+        _read_with_epochs(
+            value.active_tasks_pending_revocation, value.standby_tasks_pending_revocation
+        ),
+    )
+
+
+def _read_with_epochs(
+    active: list[current_value.TaskIds], standby: list[current_value.TaskIds]
+) -> Partitions:
+    return {
+        (role, each.subtopology_id): with_epochs(each.partitions, each.assignment_epochs)
+        for role, listed in ((ACTIVE, active), (STANDBY, standby))
+        for each in listed
+    }
+
+
+STREAMS: Final = GroupKind(
+    "streams",
+    "streams.session.timeout.ms",
+    "streams.heartbeat.interval.ms",
+    "streams.assignment.interval.ms",
+    "group.streams.max.size",
+    RecordTypes(
+        epoch_key.StreamsGroupMetadataKey,
+        epoch_value.StreamsGroupMetadataValue,
+        member_key.StreamsGroupMemberMetadataKey,
+        member_value.StreamsGroupMemberMetadataValue,
+        target_epoch_key.StreamsGroupTargetAssignmentMetadataKey,
+        target_epoch_value.StreamsGroupTargetAssignmentMetadataValue,
+        target_key.StreamsGroupTargetAssignmentMemberKey,
+        _write_target,
+        lambda value: read_tasks(value.active_tasks, value.standby_tasks),
+        current_key.StreamsGroupCurrentMemberAssignmentKey,
+        _write_current,
+        _read_current,
+    ),
+)

@@ -1,0 +1,180 @@
+"""The topology of a streams group: which topics each subtopology reads and writes.
+
+A *source topic* is the user's. A *repartition topic* leads from one subtopology to another, and a
+*changelog* holds a store; both are *internal topics*, which the broker creates.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.records.group.streams_group_topology_value import (
+    CopartitionGroup,
+    StreamsGroupTopologyValue,
+    Subtopology,
+    TopicConfig,
+    TopicInfo,
+)
+from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from minikafka.protocol.messages import streams_group_heartbeat as messages
+
+_NAMED_AT_MOST = 20
+
+
+class Topology:
+    """The value of a group's record, and what is looked up in it; never changed."""
+
+    __slots__ = ("epoch", "input_topics", "readers", "subtopologies", "topics", "value")
+
+    def __init__(self, value: StreamsGroupTopologyValue) -> None:
+        self.value = value
+        self.epoch = value.epoch
+        self.subtopologies = {each.subtopology_id: each for each in value.subtopologies}
+        self.readers: dict[str, list[Subtopology]] = {}
+        """By source or repartition topic."""
+        for subtopology in value.subtopologies:
+            for name in inputs(subtopology):
+                self.readers.setdefault(name, []).append(subtopology)
+        self.input_topics = frozenset(self.readers)
+        self.topics = frozenset(topic_names(value.subtopologies))
+
+    def is_same(self, other: Topology) -> bool:
+        """The order of subtopologies does not matter."""
+        return (self.epoch, self.subtopologies) == (other.epoch, other.subtopologies)
+
+    def repartition_sizes(self, source_sizes: Mapping[str, int]) -> dict[str, int]:
+        """Partitions of repartition topics: as named, else as many as the widest topic that their
+        writers read. One that no topic of a known size leads to is left out."""
+        sizes = {
+            topic.name: topic.partitions
+            for subtopology in self.subtopologies.values()
+            for topic in subtopology.repartition_source_topics
+            if topic.partitions
+        }
+        reached: set[str] = set()
+        # The widest first: then the first size that reaches a subtopology is the one that counts.
+        for name, size in sorted({**source_sizes, **sizes}.items(), key=lambda item: -item[1]):
+            waiting = list(self.readers.get(name, ()))
+            while waiting:
+                writer = waiting.pop()
+                if writer.subtopology_id not in reached:
+                    reached.add(writer.subtopology_id)
+                    for sink in set(writer.repartition_sink_topics).difference(sizes):
+                        sizes[sink] = size
+                        waiting.extend(self.readers.get(sink, ()))
+        return sizes
+
+    def check(self) -> None:
+        """Raises KafkaError 130 unless there are source topics with which it could run."""
+        subtopologies = self.value.subtopologies
+        _require(self.epoch >= 0, "Topology epoch must be non-negative.")
+        _require(len(subtopologies) == len(self.subtopologies), "Subtopology ids must be unique.")
+        sources = [name for each in subtopologies for name in each.source_topics]
+        sizes = self.repartition_sizes(dict.fromkeys(sources, 1))
+        written = {name for each in subtopologies for name in each.repartition_sink_topics}
+        failed = "Failed to compute number of partitions for all repartition topics"
+        for each in subtopologies:
+            _require(
+                bool(inputs(each)), f"No source topics found for subtopology {each.subtopology_id}"
+            )
+            _check_copartition_groups(each)
+            for topic in each.repartition_source_topics:
+                _require(topic.partitions >= 0, "Number of partitions must be at least 1.")
+                _require(
+                    topic.name in sizes or topic.name in written,
+                    f"{failed}, because a repartition source topic is never used as a sink topic.",
+                )
+        _require(
+            self.input_topics.difference(sources) <= sizes.keys(),
+            f"{failed}. There may be loops in the topology that cannot be resolved.",
+        )
+
+
+def inputs(subtopology: Subtopology) -> list[str]:
+    """The source and repartition topics that its tasks read."""
+    repartitioned = (topic.name for topic in subtopology.repartition_source_topics)
+    return [*subtopology.source_topics, *repartitioned]
+
+
+def topic_names(subtopologies: Iterable[Any]) -> list[str]:
+    """Every topic of the subtopologies of a request, a record or a description."""
+    names: list[str] = []
+    for each in subtopologies:
+        names += (*inputs(each), *each.repartition_sink_topics)
+        names += (topic.name for topic in each.state_changelog_topics)
+    return list(dict.fromkeys(names))
+
+
+def check_topic_names(names: Collection[str]) -> None:
+    """Raises KafkaError 130 for topics that no application may have."""
+    internal = [name for name in names if name in INTERNAL_TOPICS]
+    _require(
+        not internal,
+        f"Use of Kafka internal topics {listing(internal)} in a Kafka Streams topology is "
+        "prohibited.",
+    )
+    illegal = [name for name in names if illegal_name_reason(name)]
+    _require(not illegal, f"Topic names {listing(illegal)} are not valid topic names.")
+
+
+def listing(items: Collection[str]) -> str:
+    """For a status or an error, whose text is of limited length."""
+    named = ", ".join(sorted(items)[:_NAMED_AT_MOST])
+    more = len(items) - _NAMED_AT_MOST
+    return f"{named} and {more} additional topics" if more > 0 else named
+
+
+def _check_copartition_groups(subtopology: Subtopology) -> None:
+    for group in subtopology.copartition_groups:
+        for indexes, topics in (
+            (group.source_topics, subtopology.source_topics),
+            (group.source_topic_regex, subtopology.source_topic_regex),
+            (group.repartition_source_topics, subtopology.repartition_source_topics),
+        ):
+            _require(
+                all(0 <= index < len(topics) for index in indexes),
+                f"A copartition group of subtopology {subtopology.subtopology_id} names a topic "
+                "that it does not read.",
+            )
+
+
+def _require(condition: bool, reason: str) -> None:
+    if not condition:
+        raise KafkaError(ErrorCode.STREAMS_INVALID_TOPOLOGY, reason)
+
+
+def from_request(topology: messages.Topology) -> Topology:
+    """A member's topology, in the form in which it would be stored."""
+    subtopologies = [
+        Subtopology(
+            subtopology_id=each.subtopology_id,
+            source_topics=each.source_topics,
+            state_changelog_topics=[_topic(topic) for topic in each.state_changelog_topics],
+            repartition_sink_topics=each.repartition_sink_topics,
+            repartition_source_topics=[_topic(topic) for topic in each.repartition_source_topics],
+            copartition_groups=[
+                CopartitionGroup(
+                    source_topics=group.source_topics,
+                    source_topic_regex=group.source_topic_regex,
+                    repartition_source_topics=group.repartition_source_topics,
+                )
+                for group in each.copartition_groups
+            ],
+        )
+        for each in topology.subtopologies
+    ]
+    return Topology(StreamsGroupTopologyValue(epoch=topology.epoch, subtopologies=subtopologies))
+
+
+def _topic(topic: messages.TopicInfo) -> TopicInfo:
+    return TopicInfo(
+        name=topic.name,
+        partitions=topic.partitions,
+        replication_factor=topic.replication_factor,
+        topic_configs=[TopicConfig(key=each.key, value=each.value) for each in topic.topic_configs],
+    )

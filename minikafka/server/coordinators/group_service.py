@@ -1,0 +1,38 @@
+"""The group coordinators of a broker: one for each partition of `__consumer_offsets` it leads."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
+from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+def group_coordinators(
+    settings: BrokerSettings, random: Random, broker: BrokerParts
+) -> CoordinatorRuntime[GroupCoordinatorShard]:
+    """None is loaded yet: that is for `start`."""
+
+    def make_shard() -> GroupCoordinatorShard:
+        # Late, for it would add a tenth to the start (ADR 16).
+        from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+
+        return GroupCoordinatorShard(settings, random, broker.image)
+
+    return CoordinatorRuntime(
+        CONSUMER_OFFSETS_TOPIC,
+        make_shard,
+        broker,
+        CoordinatorConfig(
+            write_timeout_ms=settings.offsets_commit_timeout_ms,
+            codec=settings.offsets_topic_compression_codec,
+            expiration_interval_ms=settings.offsets_retention_check_interval_ms,
+        ),
+    )

@@ -1,0 +1,360 @@
+"""One partition of a coordinator's topic: its shard, and the responses that wait for its log.
+
+    loading    the log is being replayed: COORDINATOR_LOAD_IN_PROGRESS
+    active     an operation decides, its records are appended and replayed, its responses wait until
+               the high watermark has passed all that was appended before them
+    closed     not led here any more, or not readable: NOT_COORDINATOR
+
+The shard's state always agrees with the log. An append that fails is an error for the requests that
+the operation would have answered, and for no others.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
+from minikafka.records.batch import read_header
+from minikafka.records.errors import CorruptRecordError
+from minikafka.runtime.descriptors import lacks_descriptors
+from minikafka.runtime.slices import Steps
+from minikafka.server.coordinators.decision import TOMBSTONES_AT_ONCE, CurrentTime, Decision
+from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
+from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
+from minikafka.server.coordinators.runtime.partition_writer import build_batches
+from minikafka.server.state_machine.commit_queue import CommitQueue
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable, Collection
+
+    from minikafka.server.coordinators.decision import Answer, Waiter
+    from minikafka.server.coordinators.runtime.interfaces import (
+        BrokerParts,
+        CoordinatorConfig,
+        Replica,
+    )
+
+ShardT = TypeVar("ShardT", bound=CoordinatorShard)
+
+logger = logging.getLogger("minikafka.coordinators")
+
+_KEYS_PER_STEP = 50
+
+# What clients are told about a failed append, as by Kafka; anything else is -1.
+_APPEND_ERRORS = {
+    ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.INVALID_PRODUCER_EPOCH: ErrorCode.INVALID_PRODUCER_EPOCH,
+}
+
+
+class CoordinatorContext(Generic[ShardT]):
+    """Owns one shard. `unavailable` is the error that answers requests while it is not active."""
+
+    __slots__ = (
+        "_broker",
+        "_config",
+        "_deferred",
+        "_deleted_topics",
+        "_late_markers",
+        "_loader",
+        "_shard",
+        "_timer",
+        "_timer_ms",
+        "epoch",
+        "name",
+        "replica",
+        "unavailable",
+    )
+
+    def __init__(
+        self,
+        name: str,
+        replica: Replica,
+        make_shard: Callable[[], ShardT],
+        broker: BrokerParts,
+        config: CoordinatorConfig,
+    ) -> None:
+        self.name = name
+        self.replica = replica
+        self.epoch = replica.leader_epoch
+        self._broker = broker
+        self._config = config
+        self._deleted_topics: dict[str, None] = {}
+        self.unavailable: ErrorCode | None = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+        self._shard = make_shard()
+        self._loader = CoordinatorLoader(replica.log, self._shard, config.is_compacted)
+        self._late_markers: list[tuple[int, bool]] = []
+        self._deferred: CommitQueue[tuple[int, Answer]] = CommitQueue()
+        """Responses with their deadlines in loop ms, which ascend like the offsets."""
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_ms = 0
+
+    def now(self) -> CurrentTime:
+        """The time at which an operation decides."""
+        broker = self._broker
+        return CurrentTime(int(broker.loop.time() * 1000), broker.wall_clock.now_ms())
+
+    @property
+    def shard(self) -> ShardT:
+        """The state machine, for inspection: it includes records that are not committed yet."""
+        return self._shard
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the shard may decide."""
+        return self.unavailable is None and self.replica.is_leader
+
+    def require_active(self) -> None:
+        """Raises KafkaError 14, 16."""
+        if not self.is_active:
+            raise KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR)
+
+    # -- loading ----------------------------------------------------------------------------------
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is nothing to load."""
+        return bool(self.replica.log.log_start_offset == self.replica.log.log_end_offset)
+
+    def load_piece(self) -> bool:
+        """Replay the next piece of the log; true when no more will come of it.
+
+        After an OSError, which is for want of a descriptor, it can be called again.
+        """
+        if self.unavailable is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+            return True
+        try:
+            self._loader.log = self.replica.log  # it may have moved to another directory
+            loaded = self._loader.load_piece()
+        except OSError as error:
+            if lacks_descriptors(error):
+                raise
+            self.unavailable = ErrorCode.NOT_COORDINATOR
+            self._broker.replicas.storage_failed(self.replica, error)
+            return True
+        except (CorruptRecordError, ProtocolError) as error:
+            self.unavailable = ErrorCode.NOT_COORDINATOR
+            logger.error("%s cannot be loaded: %s", self.name, error)
+            return True
+        if loaded:
+            self.unavailable = None
+            for producer_id, committed in self._late_markers:
+                self.end_transaction(producer_id, committed=committed)
+            self._late_markers.clear()
+            self._shard.on_loaded(self.now())
+            self._schedule_timer()
+            self._remove_deleted_topics_now()
+        return loaded
+
+    # -- operations -------------------------------------------------------------------------------
+
+    def write(
+        self, waiter: Waiter, operation: Callable[[ShardT, Decision, CurrentTime], None]
+    ) -> None:
+        """Have the shard decide; `waiter` is answered by this operation or a later one."""
+        if not self.is_active:
+            waiter.fail(KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR))
+            return
+        decision, now = Decision(), self.now()
+        try:
+            operation(self._shard, decision, now)
+        except KafkaError as error:
+            decision.answers.append((waiter, error))
+        self._apply(decision, now)
+
+    def read(self, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
+        """Answer `waiter` with what `query` says, once all that it has seen is committed."""
+        self.write(waiter, lambda shard, decision, _: decision.answer(waiter, query(shard)))
+
+    def end_transaction(self, producer_id: int, *, committed: bool) -> None:
+        """The marker of a producer's transaction has been appended to this partition.
+
+        The loader of a shard reads the log as it was when the loading began: what is appended
+        meanwhile, which can only be markers, is replayed afterwards.
+        """
+        if self.unavailable is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+            self._late_markers.append((producer_id, committed))
+        elif self.is_active:
+            wall_ms = self._broker.wall_clock.now_ms()
+            self._shard.replay_end_transaction(producer_id, wall_ms, committed=committed)
+
+    def remove_expired(self) -> Steps[None]:
+        """Have the shard remove what has been kept for its retention time."""
+        yield from self.remove_deleted_topics()
+        keys = self._shard.expirable() if self.is_active else []
+        for at in range(0, len(keys), _KEYS_PER_STEP):
+            if not self.is_active:
+                return
+            decision, now = Decision(), self.now()
+            self._shard.remove_expired(decision, now, keys[at : at + _KEYS_PER_STEP])
+            self._apply(decision, now)
+            yield
+
+    def on_topics_changed(self, names: Collection[str]) -> None:
+        """Tell the shard that the image has something new to say about these topics."""
+        self._shard.on_topics_changed(names)
+        if not self._broker.image.topics.keys().isdisjoint(self._deleted_topics):
+            # It is back: what is left of its namesake must go before anything is committed for it.
+            self._remove_deleted_topics_now()
+
+    def on_topics_deleted(self, names: Collection[str]) -> None:
+        """These topics are gone; the shard learns it by `remove_deleted_topics`, or once loaded."""
+        self._deleted_topics.update(dict.fromkeys(names))
+
+    def remove_deleted_topics(self) -> Steps[None]:
+        """Have the shard remove what it has kept for them."""
+        while self._deleted_topics and self.is_active:
+            decision = Decision()
+            self._shard.on_topics_deleted(self._deleted_topics, decision)
+            if not self._apply(decision, self.now()):
+                return
+            if len(decision.records) < TOMBSTONES_AT_ONCE:
+                self._deleted_topics.clear()
+            yield
+
+    def _remove_deleted_topics_now(self) -> None:
+        for _ in self.remove_deleted_topics():
+            pass
+
+    def _apply(self, decision: Decision, now: CurrentTime) -> bool:
+        """Append, replay, answer; False when the records are not in the log."""
+        is_written = not decision.records or self._append(decision, now)
+        self._schedule_timer()
+        if not is_written:
+            return False
+        for template, arguments in decision.log_lines:
+            logger.info(template, *arguments)
+        required = self.replica.log.log_end_offset
+        if self.replica.high_watermark >= required:
+            for waiter, response in decision.answers:
+                _answer(waiter, response)
+            return True
+        timeout_ms = self._config.write_timeout_ms
+        if not self._deferred:
+            self.replica.waiting_produces[self] = None
+            self._broker.purgatory.park(self, timeout_ms)
+        for answer in decision.answers:
+            self._deferred.add(required, (now.monotonic_ms + timeout_ms, answer))
+        return True
+
+    def _append(self, decision: Decision, now: CurrentTime) -> bool:
+        producer = decision.producer
+        append = self._broker.appender.append_own_batch
+        try:
+            # All are built before the first is appended: one that cannot be leaves no trace.
+            batches = list(
+                build_batches(
+                    decision.records,
+                    now.wall_ms,
+                    codec=self._config.codec,
+                    max_bytes=self.replica.rules.max_message_bytes,
+                    producer=producer,
+                )
+            )
+            for records, batch in batches:
+                appended = append(self.replica, batch, read_header(batch), now.wall_ms)
+                if not self._config.is_compacted:
+                    placed = enumerate(records, appended.base_offset)
+                    records = [record._replace(offset=offset) for offset, record in placed]
+                for record in records:
+                    if producer is None:
+                        self._shard.replay(record, now.wall_ms)
+                    else:
+                        self._shard.replay_in_transaction(producer[0], record)
+        except (KafkaError, UnencodableMessage) as error:
+            logger.warning("%s: a write was refused: %s", self.name, error)
+            code = ErrorCode.UNKNOWN_SERVER_ERROR
+            if isinstance(error, KafkaError):
+                code = _APPEND_ERRORS.get(error.code, code)
+            self._shard.on_refused(decision, now)
+            for waiter, _ in decision.answers:
+                waiter.fail(KafkaError(code))
+            return False
+        return True
+
+    # -- waiting for the replicas: a delayed operation ---------------------------------------------
+
+    def try_complete(self) -> None:
+        """The high watermark has moved: give the responses that it has passed."""
+        passed = self._deferred.take_committed(self.replica.high_watermark)
+        if not self._deferred:
+            self._release()
+        for _, (waiter, response) in passed:
+            _answer(waiter, response)
+
+    def expire(self) -> None:
+        """Those that have waited too long are told; their records may still be committed."""
+        deferred = self._deferred
+        now_ms = self.now().monotonic_ms
+        late = []
+        # A loop may fire a timer up to a millisecond early.
+        while deferred and deferred.first[0] <= now_ms + 1:
+            late.append(deferred.take()[1][0])
+        if deferred:
+            self._broker.purgatory.park(self, max(1, deferred.first[0] - now_ms))
+        else:
+            self.replica.waiting_produces.pop(self, None)
+        for waiter in late:
+            waiter.fail(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+
+    def fail(self, error: KafkaError) -> None:
+        """One of the above has raised, a fault of ours; nobody shall wait for ever."""
+        self._release()
+        for _, (waiter, _) in self._deferred.take_all():
+            waiter.fail(error)
+
+    def _release(self) -> None:
+        self._broker.purgatory.release(self)
+        self.replica.waiting_produces.pop(self, None)
+
+    # -- timers -----------------------------------------------------------------------------------
+
+    def _schedule_timer(self) -> None:
+        """One timer of the loop for the earliest deadline of the shard."""
+        due_ms = self._shard.next_deadline_ms()
+        if due_ms is None or (self._timer is not None and self._timer_ms <= due_ms):
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer_ms = due_ms
+        loop = self._broker.loop
+        delay_s = max(1, due_ms - int(loop.time() * 1000)) / 1000
+        self._timer = loop.call_later(delay_s, self._expire_timers)
+
+    def _expire_timers(self) -> None:
+        self._timer = None
+        now = self.now()
+        while self.is_active:
+            due_ms = self._shard.next_deadline_ms()
+            if due_ms is None or due_ms > now.monotonic_ms:
+                self._schedule_timer()
+                return
+            decision = Decision()
+            self._shard.expire_timers(decision, now)
+            self._apply(decision, now)
+
+    # -- the end ----------------------------------------------------------------------------------
+
+    def close(self) -> None:
+        """This broker does not lead the partition any more, or stops: send away whoever waits."""
+        deferred = [waiter for _, (waiter, _) in self._deferred.take_all()]
+        waiters: dict[int, Waiter] = {id(waiter): waiter for waiter in deferred}
+        waiters.update((id(waiter), waiter) for waiter in self._shard.waiters())
+        self._release()
+        self.unavailable = ErrorCode.NOT_COORDINATOR
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        for waiter in waiters.values():
+            waiter.fail(KafkaError(ErrorCode.NOT_COORDINATOR))
+
+
+def _answer(waiter: Waiter, response: Any) -> None:
+    if isinstance(response, KafkaError):
+        waiter.fail(response)
+    else:
+        waiter.answer(response)

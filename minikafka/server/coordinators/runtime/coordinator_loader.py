@@ -1,0 +1,138 @@
+"""Loads a shard from its log, a piece at a time, so that requests are served in between."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import UnsupportedVersion
+from minikafka.records.batch import walk
+from minikafka.records.record import decode_records
+from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.runtime.latest_records import (
+    LatestRecords,
+    PendingRecord,
+    UnopenedBatch,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.records.batch import BatchHeader
+    from minikafka.records.record import Record
+    from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
+    from minikafka.server.coordinators.runtime.latest_records import Entry
+
+logger = logging.getLogger("minikafka.coordinators")
+
+_PIECE_BYTES = 64 << 10
+_REPLAYED_PIECE_BYTES = 16 << 10
+_PIECE_RECORDS = 100
+"""A piece of any kind takes some milliseconds at most."""
+
+
+class CoordinatorLoader:
+    """Reads a log up to the end it had when the loading began, then replays the newest records.
+
+    Of a topic that is not compacted it replays all, as they are read.
+    """
+
+    __slots__ = (
+        "_end_offset",
+        "_is_compacted",
+        "_latest",
+        "_offset",
+        "_remaining",
+        "_shard",
+        "log",
+    )
+
+    def __init__(self, log: Any, shard: CoordinatorShard, is_compacted: bool = True) -> None:
+        self.log = log
+        self._is_compacted = is_compacted
+        self._shard = shard
+        self._offset = log.log_start_offset
+        self._end_offset = log.log_end_offset
+        self._latest = LatestRecords()
+        self._remaining: list[Entry] | None = None
+        """What is still to be replayed, the next at the end; None while the log is being read."""
+
+    def load_piece(self) -> bool:
+        """Read or replay the next piece; true when all is loaded.
+
+        Raises OSError, CorruptRecordError, ProtocolError (a record that nobody can read).
+        """
+        if not self._is_compacted:
+            return self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch)
+        if self._remaining is None:
+            if not self._read_piece(_PIECE_BYTES, self._latest.add):
+                return False
+            self._remaining = self._latest.take_newest_first()
+        return self._replay_piece(self._remaining)
+
+    def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
+        """Hand the next batches to `add`; true when the end is reached."""
+        if self._offset >= self._end_offset:
+            return True
+        found = self.log.read(
+            self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
+        )
+        if found.region is None:
+            # What was left has been compacted away.
+            return True
+        try:
+            data = found.region.read(0, found.size)
+        finally:
+            found.region.release()
+        offset = self._offset
+        for position, header in walk(data):
+            next_offset = header.next_offset
+            if next_offset > offset:
+                add(header, data[position : position + header.size_bytes])
+                offset = next_offset
+        self._offset = offset
+        return bool(offset >= self._end_offset)
+
+    def _replay_piece(self, remaining: list[Entry]) -> bool:
+        """True when nothing remains."""
+        replayed = 0
+        while remaining and replayed < _PIECE_RECORDS:
+            entry = remaining.pop()
+            if isinstance(entry, UnopenedBatch):
+                records = decode_records(entry.batch)
+                for record in records:
+                    self._replay(record)
+                replayed += len(records)
+            elif isinstance(entry, PendingRecord):
+                decoded = self._decode(entry.record)
+                if decoded is not None:
+                    self._shard.replay_in_transaction(entry.producer_id, decoded)
+                replayed += 1
+            else:
+                self._replay(entry)
+                replayed += 1
+        return not remaining
+
+    def _replay_batch(self, header: BatchHeader, batch: bytes) -> None:
+        for record in () if header.is_control else decode_records(batch):
+            decoded = self._decode(record)
+            if decoded is not None:
+                self._shard.replay(decoded._replace(offset=record.offset), record.timestamp)
+
+    def _replay(self, record: Record) -> None:
+        decoded = self._decode(record)
+        if decoded is not None:
+            self._shard.replay(decoded, record.timestamp)
+
+    def _decode(self, record: Record) -> CoordinatorRecord | None:
+        """None for a record of a type that a newer broker has written."""
+        schemas = self._shard.schemas
+        try:
+            about = schemas.decode_key(record.key or b"")
+        except UnsupportedVersion as error:
+            logger.warning("a record is passed over: %s", error)
+            return None
+        if record.value is None:
+            return CoordinatorRecord(about, None)
+        content, version = schemas.decode_value(about.api_key, record.value)
+        return CoordinatorRecord(about, content, version)

@@ -1,0 +1,64 @@
+"""Builds batches from the records of a decision, as large as the topic allows."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.coordinator_records import encode_key, encode_value
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+from minikafka.records.builder import build_batch
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from minikafka.records.builder import RecordFields
+    from minikafka.server.coordinators.decision import CoordinatorRecord
+
+_BATCH_OVERHEAD_BYTES = 128
+_RECORD_OVERHEAD_BYTES = 32  # more than varints and timestamp of one record take
+
+
+def build_batches(
+    records: Sequence[CoordinatorRecord],
+    wall_ms: int,
+    *,
+    codec: int,
+    max_bytes: int,
+    producer: tuple[int, int] | None = None,
+) -> Iterator[tuple[Sequence[CoordinatorRecord], memoryview]]:
+    """Batches of at most `max_bytes`, each with what is in it; the tombstones of a thousand offsets
+    take several. With a `producer` (id, epoch) they are part of its transaction.
+
+    Raises KafkaError 10 when one record alone is too large.
+    """
+    fields: list[RecordFields] = []
+    size, first = _BATCH_OVERHEAD_BYTES, 0
+    for index, record in enumerate(records):
+        key = encode_key(record.key)
+        value = None if record.value is None else encode_value(record.value, record.version)
+        added = len(key) + len(value or b"") + _RECORD_OVERHEAD_BYTES
+        if fields and size + added > max_bytes:
+            yield records[first:index], _build(fields, codec, max_bytes, producer)
+            fields, size, first = [], _BATCH_OVERHEAD_BYTES, index
+        fields.append((wall_ms, key, value, ()))
+        size += added
+    yield records[first:], _build(fields, codec, max_bytes, producer)
+
+
+def _build(
+    fields: list[RecordFields], codec: int, max_bytes: int, producer: tuple[int, int] | None
+) -> memoryview:
+    # Kafka numbers the records of these batches although nobody counts them.
+    producer_id, producer_epoch = producer or (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
+    batch = build_batch(
+        fields,
+        codec=codec,
+        base_sequence=0,
+        producer_id=producer_id,
+        producer_epoch=producer_epoch,
+        transactional=producer is not None,
+    )
+    if len(batch) > max_bytes:
+        raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE)
+    return memoryview(bytearray(batch))

@@ -1,0 +1,240 @@
+"""The share coordinator of one partition of `__share_group_state`.
+
+Two epochs fence a writer: the *leader epoch* of the partition, which a new leader announces by
+reading, and the *state epoch*, which the group coordinator gives each time it initializes.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.coordinator_records import SHARE
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.records.share.share_snapshot_key import ShareSnapshotKey
+from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
+from minikafka.protocol.records.share.share_update_key import ShareUpdateKey
+from minikafka.protocol.records.share.share_update_value import ShareUpdateValue
+from minikafka.server.coordinators.share import records
+from minikafka.server.coordinators.share.records import Update
+from minikafka.server.coordinators.share.state import (
+    UNKNOWN,
+    SharePartitionKey,
+    ShareState,
+    combine,
+    state_batches,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+    from minikafka.protocol.messages import initialize_share_group_state, write_share_group_state
+    from minikafka.server.coordinators.decision import (
+        CoordinatorRecord,
+        CurrentTime,
+        Decision,
+        Waiter,
+    )
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.settings.broker import BrokerSettings
+
+_NO_STATE: Final = ShareState(
+    snapshot_epoch=-1,
+    state_epoch=0,
+    leader_epoch=0,
+    start_offset=UNKNOWN,
+    delivery_complete_count=UNKNOWN,
+    created_ms=0,
+    written_ms=0,
+)
+
+
+class ShareCoordinatorShard:
+    """Owns `states`; what the runtime calls is described in `runtime.interfaces`.
+
+    Every request raises KafkaError 3 for a partition that does not exist, 42 for a negative one.
+    """
+
+    __slots__ = ("_image", "_next_offset", "_settings", "states")
+
+    schemas = SHARE
+
+    def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
+        self._settings = settings
+        self._image = image
+        self._next_offset = 0
+        self.states: dict[SharePartitionKey, ShareState] = {}
+
+    # -- the log ----------------------------------------------------------------------------------
+
+    def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
+        """Take in a record that is in the log."""
+        about, value = record.key, record.value
+        assert isinstance(about, ShareSnapshotKey | ShareUpdateKey)
+        key = SharePartitionKey(about.group_id, about.topic_id, about.partition)
+        self._next_offset = record.offset + 1
+        if isinstance(value, ShareSnapshotValue):
+            self.states[key] = records.state_of(value, record.offset)
+        elif isinstance(value, ShareUpdateValue):
+            if key in self.states:  # Else its snapshot was pruned, and a newer one will come.
+                self.states[key] = records.updated(self.states[key], records.update_of(value))
+        elif isinstance(about, ShareSnapshotKey):
+            self.states.pop(key, None)
+
+    def first_needed_offset(self) -> int:
+        """Where the oldest snapshot in force is: the log below it may be deleted."""
+        offsets = (state.snapshot_offset for state in self.states.values())
+        return min(offsets, default=self._next_offset)
+
+    def expirable(self) -> list[SharePartitionKey]:
+        """All share partitions."""
+        return list(self.states)
+
+    def remove_expired(
+        self, decision: Decision, now: CurrentTime, keys: Collection[SharePartitionKey]
+    ) -> None:
+        """Write old snapshots anew, which would keep all behind them from being pruned.
+
+        This also removes what was kept for a topic that was deleted while nobody coordinated.
+        """
+        cold_ms = now.wall_ms - self._settings.share_coordinator_cold_partition_snapshot_interval_ms
+        for key in filter(self.states.__contains__, keys):
+            state = self.states[key]
+            if key.topic_id not in self._image.topics_by_id:
+                decision.records.append(records.tombstone(key))
+            elif state.written_ms <= cold_ms and self._holds_back_pruning(state):
+                decision.records.append(_next_snapshot(key, state, now))
+
+    def _holds_back_pruning(self, state: ShareState) -> bool:
+        """Whether there must be outdated records behind its snapshot."""
+        return self._next_offset - state.snapshot_offset > len(self.states)
+
+    def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
+        """Remove the states of all topics that are gone."""
+        topics = self._image.topics_by_id
+        decision.records += [records.tombstone(k) for k in self.states if k.topic_id not in topics]
+
+    def on_topics_changed(self, names: Collection[str]) -> None:
+        """Nothing is derived from topics."""
+
+    def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
+        """Nobody writes to this topic in a transaction."""
+
+    def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
+        """Nobody writes to this topic in a transaction."""
+
+    def on_refused(self, decision: Decision, now: CurrentTime) -> None:
+        """Deciding changes nothing here."""
+
+    def on_loaded(self, now: CurrentTime) -> None:
+        """The log is all there is to know."""
+
+    def waiters(self) -> Iterator[Waiter]:
+        """No request waits here for others."""
+        return iter(())
+
+    def next_deadline_ms(self) -> int | None:
+        """Nothing times out here: locks are the leader's."""
+        return None
+
+    def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
+        """There are no timers."""
+
+    # -- requests ---------------------------------------------------------------------------------
+
+    def initialize(
+        self,
+        key: SharePartitionKey,
+        data: initialize_share_group_state.PartitionData,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """Begin anew at an offset, or at -1: where the leader will say. Raises KafkaError 124."""
+        before = self.summary(key)
+        if data.state_epoch != UNKNOWN and data.state_epoch < before.state_epoch:
+            raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
+        is_repeated = key in self.states and data.state_epoch == before.state_epoch
+        if is_repeated and data.start_offset == UNKNOWN:
+            # A deposed group coordinator's, perhaps: the queue would begin anew at its end.
+            return
+        state = replace(
+            before,
+            state_epoch=max(data.state_epoch, before.state_epoch),
+            start_offset=data.start_offset,
+            delivery_complete_count=UNKNOWN if data.start_offset == UNKNOWN else 0,
+            created_ms=now.wall_ms,
+            batches=(),
+        )
+        decision.records.append(_next_snapshot(key, state, now))
+
+    def read(
+        self, key: SharePartitionKey, leader_epoch: int, decision: Decision, now: CurrentTime
+    ) -> ShareState:
+        """The state, for a leader whose predecessors are fenced by this. KafkaError 42, 74."""
+        state = self._initialized(key, "Read")
+        if leader_epoch < state.leader_epoch:
+            raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
+        if leader_epoch > state.leader_epoch:
+            update = Update(leader_epoch, state.start_offset, state.delivery_complete_count, ())
+            decision.records.append(self._record(key, state, update, now))
+        return state
+
+    def write(
+        self,
+        key: SharePartitionKey,
+        data: write_share_group_state.PartitionData,
+        decision: Decision,
+        now: CurrentTime,
+    ) -> None:
+        """Merge a leader's changes; neither epoch is raised. Raises KafkaError 42, 74, 124."""
+        state = self._initialized(key, "Write")
+        if data.leader_epoch != UNKNOWN and data.leader_epoch < state.leader_epoch:
+            raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
+        if data.state_epoch != UNKNOWN and data.state_epoch < state.state_epoch:
+            raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
+        start_offset, complete_count = data.start_offset, data.delivery_complete_count
+        if start_offset == UNKNOWN:
+            start_offset = state.start_offset
+        elif start_offset < state.start_offset:
+            # It was overtaken by a later write, and must not bring finished records back.
+            start_offset, complete_count = state.start_offset, state.delivery_complete_count
+        batches = combine(state_batches(data.state_batches), start_offset)
+        update = Update(state.leader_epoch, start_offset, complete_count, batches)
+        decision.records.append(self._record(key, state, update, now))
+
+    def summary(self, key: SharePartitionKey) -> ShareState:
+        """The state; without one, a start offset of -1."""
+        if key.partition < 0:
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST, "The partition id cannot be a negative number."
+            )
+        topic = self._image.topics_by_id.get(key.topic_id)
+        if topic is None or key.partition not in topic.partitions:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return self.states.get(key, _NO_STATE)
+
+    def delete(self, key: SharePartitionKey, decision: Decision) -> None:
+        """Remove the state, if there is one."""
+        if self.summary(key) is not _NO_STATE:
+            decision.records.append(records.tombstone(key))
+
+    def _initialized(self, key: SharePartitionKey, operation: str) -> ShareState:
+        if key not in self.states:
+            text = f"{operation} operation on uninitialized share partition not allowed."
+            raise KafkaError(ErrorCode.INVALID_REQUEST, text)
+        return self.summary(key)
+
+    def _record(
+        self, key: SharePartitionKey, state: ShareState, update: Update, now: CurrentTime
+    ) -> CoordinatorRecord:
+        limit = self._settings.share_coordinator_snapshot_update_records_per_snapshot
+        if state.update_count < limit:
+            return records.update_record(key, state.snapshot_epoch, update)
+        return _next_snapshot(key, records.updated(state, update), now)
+
+
+def _next_snapshot(
+    key: SharePartitionKey, state: ShareState, now: CurrentTime
+) -> CoordinatorRecord:
+    state = replace(state, snapshot_epoch=state.snapshot_epoch + 1, written_ms=now.wall_ms)
+    return records.snapshot_record(key, state)

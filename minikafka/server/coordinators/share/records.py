@@ -1,0 +1,100 @@
+"""The records of `__share_group_state`: a snapshot has a whole state, an update what has changed.
+
+The updates of a share partition share one key, so the topic is not compacted, and every record of
+it is replayed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from minikafka.protocol.records.share import share_snapshot_value, share_update_value
+from minikafka.protocol.records.share.share_snapshot_key import ShareSnapshotKey
+from minikafka.protocol.records.share.share_snapshot_value import ShareSnapshotValue
+from minikafka.protocol.records.share.share_update_key import ShareUpdateKey
+from minikafka.protocol.records.share.share_update_value import ShareUpdateValue
+from minikafka.server.coordinators.decision import CoordinatorRecord
+from minikafka.server.coordinators.share.state import (
+    UNKNOWN,
+    SharePartitionKey,
+    ShareState,
+    StateBatch,
+    combine,
+    state_batches,
+)
+
+
+class Update(NamedTuple):
+    """A change of a state; an epoch or offset of -1 stays as it is."""
+
+    leader_epoch: int
+    start_offset: int
+    delivery_complete_count: int
+    batches: tuple[StateBatch, ...]
+
+
+def snapshot_record(key: SharePartitionKey, state: ShareState) -> CoordinatorRecord:
+    """The whole `state`."""
+    value = ShareSnapshotValue(
+        snapshot_epoch=state.snapshot_epoch,
+        state_epoch=state.state_epoch,
+        leader_epoch=state.leader_epoch,
+        start_offset=state.start_offset,
+        delivery_complete_count=state.delivery_complete_count,
+        create_timestamp=state.created_ms,
+        write_timestamp=state.written_ms,
+        state_batches=[share_snapshot_value.StateBatch(**each._asdict()) for each in state.batches],
+    )
+    return CoordinatorRecord(ShareSnapshotKey(**key._asdict()), value)
+
+
+def tombstone(key: SharePartitionKey) -> CoordinatorRecord:
+    """The share partition has no state any more."""
+    return CoordinatorRecord(ShareSnapshotKey(**key._asdict()), None)
+
+
+def update_record(key: SharePartitionKey, snapshot_epoch: int, update: Update) -> CoordinatorRecord:
+    """`update`, which follows the snapshot of that epoch."""
+    value = ShareUpdateValue(
+        snapshot_epoch=snapshot_epoch,
+        leader_epoch=update.leader_epoch,
+        start_offset=update.start_offset,
+        delivery_complete_count=update.delivery_complete_count,
+        state_batches=[share_update_value.StateBatch(**each._asdict()) for each in update.batches],
+    )
+    return CoordinatorRecord(ShareUpdateKey(**key._asdict()), value)
+
+
+def state_of(value: ShareSnapshotValue, offset: int) -> ShareState:
+    """The state in the snapshot at this offset of the log."""
+    return ShareState(
+        value.snapshot_epoch,
+        value.state_epoch,
+        value.leader_epoch,
+        value.start_offset,
+        value.delivery_complete_count,
+        value.create_timestamp,
+        value.write_timestamp,
+        tuple(state_batches(value.state_batches)),
+        offset,
+    )
+
+
+def update_of(value: ShareUpdateValue) -> Update:
+    """The change in a record."""
+    batches = tuple(state_batches(value.state_batches))
+    return Update(value.leader_epoch, value.start_offset, value.delivery_complete_count, batches)
+
+
+def updated(state: ShareState, update: Update) -> ShareState:
+    """`state` after `update`."""
+    start_offset = state.start_offset if update.start_offset == UNKNOWN else update.start_offset
+    return replace(
+        state,
+        leader_epoch=max(state.leader_epoch, update.leader_epoch),
+        start_offset=start_offset,
+        delivery_complete_count=update.delivery_complete_count,
+        batches=combine(state.batches + update.batches, start_offset),
+        update_count=state.update_count + 1,
+    )

@@ -1,0 +1,70 @@
+"""The share coordinators of a broker: one for each partition of `__share_group_state` it leads."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any
+
+from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+from minikafka.server.coordinators.runtime.interfaces import BrokerParts, CoordinatorConfig
+from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
+
+if TYPE_CHECKING:
+    from minikafka.protocol.errors import KafkaError
+    from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.coordinators")
+
+
+class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
+    """Their topic is neither compacted nor has it a retention time: they prune it themselves."""
+
+    __slots__ = ("_prune_interval_ms",)
+
+    def __init__(self, settings: BrokerSettings, broker: BrokerParts) -> None:
+        def make_shard() -> ShareCoordinatorShard:
+            # Late: most brokers never serve a queue (ADR 16).
+            from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
+
+            return ShareCoordinatorShard(settings, broker.image)
+
+        config = CoordinatorConfig(
+            write_timeout_ms=settings.share_coordinator_write_timeout_ms,
+            codec=settings.share_coordinator_state_topic_compression_codec,
+            expiration_interval_ms=settings.share_coordinator_cold_partition_snapshot_interval_ms,
+            is_compacted=False,
+        )
+        super().__init__(SHARE_GROUP_STATE_TOPIC, make_shard, broker, config)
+        self._prune_interval_ms = settings.share_coordinator_state_topic_prune_interval_ms
+
+    def start(self) -> None:
+        """Load every shard that is led here, and prune their logs from now on."""
+        super().start()
+        self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
+
+    def _prune(self) -> None:
+        if not self._is_open:
+            return
+        self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
+        for context in self.contexts():
+            pruning = _Pruning(context.replica, self._broker)
+            context.read(pruning, lambda shard: shard.first_needed_offset())
+
+
+class _Pruning:
+    """Moves the start of a log, once the snapshots that replace what is below are committed."""
+
+    def __init__(self, replica: Any, broker: BrokerParts) -> None:
+        self._replica = replica
+        self._broker = broker
+
+    def answer(self, offset: int) -> None:
+        if self._replica.is_leader:
+            try:
+                self._replica.delete_records(offset)
+            except OSError as error:
+                self._broker.replicas.storage_failed(self._replica, error)
+
+    def fail(self, error: KafkaError) -> None:
+        logger.debug("%s is not pruned this time: %s", self._replica.name, error)

@@ -1,0 +1,223 @@
+"""How transactions end: by their producer (EndTxn), by a newer one, by their timeout.
+
+The end is written first (PrepareCommit, PrepareAbort) and cannot be taken back. Then every
+partition gets its marker, and when all have theirs the transaction is complete.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+from minikafka.server.coordinators.transaction.state import MarkersToWrite, TransactionsState
+from minikafka.server.coordinators.transaction.transaction import (
+    EPOCH_MAX,
+    LAST_USABLE_EPOCH,
+    NO_PRODUCER_ID,
+    Transaction,
+    TransactionState,
+)
+
+_PREPARE = {True: TransactionState.PREPARE_COMMIT, False: TransactionState.PREPARE_ABORT}
+_COMPLETE = {
+    TransactionState.PREPARE_COMMIT: TransactionState.COMPLETE_COMMIT,
+    TransactionState.PREPARE_ABORT: TransactionState.COMPLETE_ABORT,
+}
+
+
+def end_transaction(
+    state: TransactionsState,
+    request: EndTxnRequest,
+    client_version: int,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Commit or abort, for a client of this version of the protocol (1, 2).
+
+    With version 2 the answer has the producer's next epoch, or its next id. Raises KafkaError 14,
+    48, 49, 51, 90.
+    """
+    transaction = state.transactions.get(request.transactional_id)
+    if transaction is None:
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    if client_version < 2:
+        is_new = _is_new_end_v1(transaction, request)
+    else:
+        is_new = _is_new_end_v2(transaction, request)
+    if is_new:
+        transaction = _prepare(
+            state,
+            request.transactional_id,
+            transaction,
+            request.committed,
+            client_version,
+            decision,
+            now,
+        )
+    response = EndTxnResponse()
+    if client_version >= 2:
+        response.producer_id, response.producer_epoch = _following_producer(transaction)
+    decision.answer(waiter, response)
+
+
+def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
+    """Whether this request ends the transaction; False: it is a repeated one. Raises KafkaError.
+
+    A late one does end the *next* transaction, for the epoch is the same: that is what version 2
+    was made for.
+    """
+    if transaction.producer_id != request.producer_id:
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    if transaction.producer_epoch != request.producer_epoch:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+    if transaction.state == TransactionState.ONGOING:
+        return True
+    _check_outcome(transaction, request)
+    return False
+
+
+def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
+    """The same where every end raises the epoch, so that a repeated request is known by its own."""
+    is_former_producer = (
+        transaction.producer_id != request.producer_id == transaction.previous_producer_id
+        and request.producer_epoch == LAST_USABLE_EPOCH
+        and transaction.producer_epoch == 0
+    )
+    is_repeated = is_former_producer or transaction.producer_epoch == request.producer_epoch + 1
+    producer = request.producer_id, request.producer_epoch
+    if transaction.is_ending and producer == _following_producer(transaction):
+        # The end of the next transaction, which has been quicker than the markers of this one.
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    if transaction.producer_id != request.producer_id and not is_former_producer:
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    if is_repeated and transaction.state not in (TransactionState.EMPTY, TransactionState.ONGOING):
+        _check_outcome(transaction, request)
+        return False
+    if transaction.is_ending or transaction.producer_epoch != request.producer_epoch:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+    if transaction.state != TransactionState.ONGOING and request.committed:
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE)
+    return True  # An abort may end a transaction that nothing was written to.
+
+
+def _check_outcome(transaction: Transaction, request: EndTxnRequest) -> None:
+    """Let a repeated request pass if it asks for what has happened. Raises KafkaError 48, 51."""
+    prepared = _PREPARE[request.committed]
+    if transaction.state == prepared:
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    if transaction.state != _COMPLETE[prepared]:
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE)
+
+
+def abort_and_fence(
+    state: TransactionsState, transactional_id: str, decision: Decision, now: CurrentTime
+) -> None:
+    """Abort an open transaction over its producer's head, who cannot go on with its epoch."""
+    transaction = state.transactions[transactional_id]
+    version = state.rules.transaction_version()
+    if version < 2:
+        epoch = min(transaction.producer_epoch + 1, EPOCH_MAX)
+        transaction = transaction._replace(producer_epoch=epoch)
+    _prepare(state, transactional_id, transaction, False, version, decision, now)
+
+
+def abort_timed_out(
+    state: TransactionsState, unended: Iterable[str], decision: Decision, now: CurrentTime
+) -> None:
+    """Abort every transaction that began longer ago than its timeout allows."""
+    for transactional_id in unended:
+        transaction = state.transactions[transactional_id]
+        if (
+            transaction.state == TransactionState.ONGOING
+            and transaction.started_ms + transaction.timeout_ms < now.wall_ms
+        ):
+            try:
+                abort_and_fence(state, transactional_id, decision, now)
+            except KafkaError as error:
+                # Its last epoch needs a new producer id, and the broker is still asking the
+                # controller for some. Nothing was decided, so the next check tries again.
+                if error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+                    raise
+            else:
+                decision.log(
+                    "transaction %s is aborted and its producer fenced: it has timed out, open for "
+                    "more than %d ms (transaction.timeout.ms)",
+                    transactional_id,
+                    transaction.timeout_ms,
+                )
+
+
+def _prepare(
+    state: TransactionsState,
+    transactional_id: str,
+    transaction: Transaction,
+    is_commit: bool,
+    client_version: int,
+    decision: Decision,
+    now: CurrentTime,
+) -> Transaction:
+    """Write how the transaction ends; its markers follow once that is committed."""
+    next_producer_id = NO_PRODUCER_ID
+    epoch = transaction.producer_epoch
+    if client_version >= 2:
+        if transaction.is_epoch_exhausted:
+            next_producer_id = state.rules.new_producer_id()
+        epoch = min(epoch + 1, EPOCH_MAX)
+        following_epoch = 0 if next_producer_id != NO_PRODUCER_ID else epoch
+        state.remember_epoch(transactional_id, transaction.producer_epoch, following_epoch)
+    ending = transaction._replace(
+        producer_epoch=epoch,
+        previous_producer_id=transaction.producer_id,
+        next_producer_id=next_producer_id,
+        state=_PREPARE[is_commit],
+        client_version=client_version if client_version >= 2 else 0,
+        started_ms=transaction.started_ms if transaction.partitions else now.wall_ms,
+    )
+    ending = state.write(decision, transactional_id, ending, now)
+    decision.answer(state.rules.markers, markers_of(transactional_id, ending))
+    return ending
+
+
+def markers_of(transactional_id: str, transaction: Transaction) -> MarkersToWrite:
+    """The markers of a transaction that is ending."""
+    return MarkersToWrite(
+        transactional_id=transactional_id,
+        producer_id=transaction.producer_id,
+        producer_epoch=transaction.producer_epoch,
+        is_commit=transaction.state == TransactionState.PREPARE_COMMIT,
+        partitions=transaction.partitions,
+        client_version=transaction.client_version,
+        prepared_ms=transaction.updated_ms,
+    )
+
+
+def markers_written(
+    state: TransactionsState, markers: MarkersToWrite, decision: Decision, now: CurrentTime
+) -> None:
+    """Every partition has its marker: the transaction is complete, if nobody has said so before."""
+    transaction = state.transactions.get(markers.transactional_id)
+    if (
+        transaction is None
+        or not transaction.is_ending
+        or markers_of(markers.transactional_id, transaction) != markers
+    ):
+        return
+    producer_id, epoch = _following_producer(transaction)
+    complete = transaction._replace(
+        producer_id=producer_id,
+        producer_epoch=epoch,
+        next_producer_id=NO_PRODUCER_ID,
+        state=_COMPLETE[transaction.state],
+        partitions=frozenset(),
+    )
+    state.write(decision, markers.transactional_id, complete, now)
+
+
+def _following_producer(transaction: Transaction) -> tuple[int, int]:
+    """(producer id, epoch) of the next transaction."""
+    if transaction.next_producer_id != NO_PRODUCER_ID:
+        return transaction.next_producer_id, 0
+    return transaction.producer_id, transaction.producer_epoch

@@ -1,0 +1,109 @@
+"""InitProducerId with a transactional id: one producer at a time (KIP-98), resumable (KIP-360)."""
+
+from __future__ import annotations
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.init_producer_id import (
+    InitProducerIdRequest,
+    InitProducerIdResponse,
+)
+from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
+from minikafka.server.coordinators.transaction.ending import abort_and_fence
+from minikafka.server.coordinators.transaction.state import TransactionsState
+from minikafka.server.coordinators.transaction.transaction import (
+    LAST_USABLE_EPOCH,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    Transaction,
+    TransactionState,
+)
+
+
+def init_producer_id(
+    state: TransactionsState,
+    request: InitProducerIdRequest,
+    waiter: Waiter,
+    decision: Decision,
+    now: CurrentTime,
+) -> None:
+    """Answer with the producer's id and next epoch; whoever had the one before is fenced.
+
+    A transaction that is open is aborted first, and the answer is CONCURRENT_TRANSACTIONS: clients
+    ask again. Raises KafkaError 14, 50, 51, 90.
+    """
+    transactional_id = request.transactional_id
+    assert transactional_id, "checked with the request"
+    if not 0 < request.transaction_timeout_ms <= state.rules.max_timeout_ms:
+        raise KafkaError(ErrorCode.INVALID_TRANSACTION_TIMEOUT)
+    transaction = state.transactions.get(transactional_id)
+    if transaction is None:
+        transaction = Transaction(producer_id=state.rules.new_producer_id())
+    else:
+        _check_producer(transaction, request)
+        if transaction.is_ending:
+            raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+        if transaction.state == TransactionState.ONGOING:
+            abort_and_fence(state, transactional_id, decision, now)
+            decision.log(
+                "transaction %s is aborted and its producer fenced: its id is initialized anew",
+                transactional_id,
+            )
+            decision.answer(waiter, KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS))
+            return
+    present = transaction
+    following = _next_epoch(state, transactional_id, present, request) or present
+    # As in Kafka, a repeated request also forgets the id that was replaced before it.
+    transaction = following._replace(previous_producer_id=present.producer_id)
+    if transaction != present or transaction.state != TransactionState.EMPTY:
+        empty = transaction._replace(
+            timeout_ms=request.transaction_timeout_ms,
+            state=TransactionState.EMPTY,
+            partitions=frozenset(),
+            started_ms=-1,
+        )
+        state.write(decision, transactional_id, empty, now)
+        if request.producer_id == NO_PRODUCER_ID and present.producer_epoch != NO_PRODUCER_EPOCH:
+            decision.log(
+                "transactional id %s has a new producer, of epoch %d: those before it are fenced",
+                transactional_id,
+                transaction.producer_epoch,
+            )
+    response = InitProducerIdResponse(
+        producer_id=transaction.producer_id, producer_epoch=transaction.producer_epoch
+    )
+    decision.answer(waiter, response)
+
+
+def _check_producer(transaction: Transaction, request: InitProducerIdRequest) -> None:
+    """Whether the producer that the request names, if any, may be the one of this id."""
+    is_former = (
+        request.producer_id == transaction.previous_producer_id
+        and request.producer_epoch >= LAST_USABLE_EPOCH
+    )
+    if request.producer_id not in (NO_PRODUCER_ID, transaction.producer_id) and not is_former:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+
+
+def _next_epoch(
+    state: TransactionsState,
+    transactional_id: str,
+    transaction: Transaction,
+    request: InitProducerIdRequest,
+) -> Transaction | None:
+    """The producer with its next epoch, or with a new id where there is none left.
+
+    None for a repeated request: what it asks for has happened. Raises KafkaError 14, 90.
+    """
+    epoch, expected = transaction.producer_epoch, request.producer_epoch
+    if epoch == NO_PRODUCER_EPOCH:
+        return transaction._replace(producer_epoch=0)
+    if expected not in (NO_PRODUCER_EPOCH, epoch):
+        if expected == state.previous_epoch(transactional_id):
+            return None
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+    if transaction.is_epoch_exhausted:
+        producer_id, next_epoch = state.rules.new_producer_id(), 0
+    else:
+        producer_id, next_epoch = transaction.producer_id, epoch + 1
+    state.remember_epoch(transactional_id, expected, next_epoch)
+    return transaction._replace(producer_id=producer_id, producer_epoch=next_epoch)

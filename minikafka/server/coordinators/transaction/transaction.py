@@ -1,0 +1,126 @@
+"""One transactional id: its producer, its transaction, and the record that says so."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import NamedTuple, TypeAlias
+
+from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
+from minikafka.protocol.records.transaction.transaction_log_value import (
+    PartitionsSchema,
+    TransactionLogValue,
+)
+from minikafka.server.coordinators.decision import CoordinatorRecord
+
+NO_PRODUCER_ID = -1
+NO_PRODUCER_EPOCH = -1
+EPOCH_MAX = 32767
+LAST_USABLE_EPOCH = EPOCH_MAX - 1
+"""The highest epoch that a producer is given; the one above it is for its last markers."""
+
+TopicPartition: TypeAlias = tuple[str, int]
+
+
+class TransactionState(IntEnum):
+    """As it is stored; `label` is what tools show."""
+
+    EMPTY = 0
+    ONGOING = 1
+    PREPARE_COMMIT = 2
+    PREPARE_ABORT = 3
+    COMPLETE_COMMIT = 4
+    COMPLETE_ABORT = 5
+
+    @property
+    def label(self) -> str:
+        """`PrepareCommit` for PREPARE_COMMIT."""
+        return self.name.title().replace("_", "")
+
+
+class Transaction(NamedTuple):
+    """What the log says of a transactional id.
+
+    `client_version` is the protocol version of the client that began the transaction.
+    `next_producer_id` replaces `producer_id` when the transaction that uses up its epochs is
+    complete. Times are wall ms, -1 for none.
+    """
+
+    producer_id: int = NO_PRODUCER_ID
+    producer_epoch: int = NO_PRODUCER_EPOCH
+    previous_producer_id: int = NO_PRODUCER_ID
+    next_producer_id: int = NO_PRODUCER_ID
+    timeout_ms: int = 0
+    state: TransactionState = TransactionState.EMPTY
+    partitions: frozenset[TopicPartition] = frozenset()
+    started_ms: int = -1
+    updated_ms: int = -1
+    client_version: int = 0
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether markers are being written."""
+        return self.state in (TransactionState.PREPARE_COMMIT, TransactionState.PREPARE_ABORT)
+
+    @property
+    def is_epoch_exhausted(self) -> bool:
+        """Whether the producer cannot be given another epoch."""
+        return self.producer_epoch >= LAST_USABLE_EPOCH
+
+
+def to_record(
+    transactional_id: str, transaction: Transaction | None, version: int
+) -> CoordinatorRecord:
+    """The record that makes `transaction` true; None for an id that is forgotten."""
+    key = TransactionLogKey(transactional_id=transactional_id)
+    if transaction is None:
+        return CoordinatorRecord(key, None)
+    partitions = None
+    if transaction.state != TransactionState.EMPTY:
+        partitions = [
+            PartitionsSchema(topic=topic, partition_ids=indexes)
+            for topic, indexes in by_topic(transaction.partitions).items()
+        ]
+    value = TransactionLogValue(
+        producer_id=transaction.producer_id,
+        previous_producer_id=transaction.previous_producer_id,
+        next_producer_id=transaction.next_producer_id,
+        producer_epoch=transaction.producer_epoch,
+        transaction_timeout_ms=transaction.timeout_ms,
+        transaction_status=transaction.state,
+        transaction_partitions=partitions,
+        transaction_last_update_timestamp_ms=transaction.updated_ms,
+        transaction_start_timestamp_ms=transaction.started_ms,
+        client_transaction_version=transaction.client_version,
+    )
+    if version == 0:  # has no place for these
+        value.previous_producer_id = value.next_producer_id = NO_PRODUCER_ID
+        value.client_transaction_version = 0
+    return CoordinatorRecord(key, value, version)
+
+
+def from_record(value: TransactionLogValue) -> Transaction:
+    """What a record says."""
+    return Transaction(
+        producer_id=value.producer_id,
+        producer_epoch=value.producer_epoch,
+        previous_producer_id=value.previous_producer_id,
+        next_producer_id=value.next_producer_id,
+        timeout_ms=value.transaction_timeout_ms,
+        state=TransactionState(value.transaction_status),
+        partitions=frozenset(
+            (found.topic, index)
+            for found in value.transaction_partitions or ()
+            for index in found.partition_ids
+        ),
+        started_ms=value.transaction_start_timestamp_ms,
+        updated_ms=value.transaction_last_update_timestamp_ms,
+        client_version=value.client_transaction_version,
+    )
+
+
+def by_topic(partitions: frozenset[TopicPartition]) -> dict[str, list[int]]:
+    """Topic -> indexes, both ascending."""
+    topics: dict[str, list[int]] = {}
+    for topic, index in sorted(partitions):
+        topics.setdefault(topic, []).append(index)
+    return topics

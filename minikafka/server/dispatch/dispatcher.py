@@ -1,0 +1,202 @@
+"""The one gate of a node: every request of every connection passes `Dispatcher.serve`.
+
+It reads the header, checks the version, decodes the request and makes its context, which knows the
+connection. `Dispatcher.handle` then calls the handler and sends the response. While the cluster has
+quotas, a `Throttler` stands between the two.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Generator, Mapping
+from functools import partial
+from struct import error as StructError
+from typing import Any
+
+from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
+from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
+from minikafka.protocol.types import Message
+from minikafka.runtime.slices import at_once
+from minikafka.server.broker_services.node_services import BrokerServices, ControllerServices
+from minikafka.server.dispatch.context import ControllerContext, NodeContext, RequestContext
+from minikafka.server.dispatch.handlers import Api, error_response, respond
+from minikafka.server.dispatch.long_responses import respond_in_slices
+from minikafka.server.dispatch.request_header import read_client_id, unpack_fixed
+from minikafka.server.dispatch.throttling import Throttler
+from minikafka.server.network.exchange import Exchange
+from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
+
+Interceptor = Callable[[Api, Any, Any], None]
+"""Takes a decoded request with its API and context; answers it, or hands it to `handle`."""
+
+
+class Dispatcher:
+    """Serves the frames of one kind of listener: for clients, or for the quorum when its services
+    are the controller's.
+
+    `interceptor` gets every request in the place of `handle`. The test kit sets it, and so does
+    `metrics` for the few requests that it times.
+    """
+
+    __slots__ = (
+        "_advertised",
+        "_apis",
+        "_make_context",
+        "_modules",
+        "interceptor",
+        "services",
+        "throttler",
+    )
+
+    def __init__(
+        self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
+    ) -> None:
+        """`modules` names the module of each served API's handler."""
+        is_controller = isinstance(services, ControllerServices)
+        self.services: Any = services
+        self.interceptor: Interceptor | None = None
+        self._advertised = ADVERTISED_CONTROLLER if is_controller else ADVERTISED_BROKER
+        self._modules = modules
+        self._make_context: type[NodeContext] = (
+            ControllerContext if is_controller else RequestContext
+        )
+        self._apis: dict[int, Api] = {}
+        self.throttler = Throttler(services) if isinstance(services, BrokerServices) else None
+        if isinstance(services, BrokerServices):
+            services.channels.serve_own = self._serve_own_request
+
+    def serve(self, exchange: Exchange, frame: memoryview) -> None:
+        """Decode and handle one request frame (without its size prefix).
+
+        Raises `ProtocolError` for what Kafka answers by closing the connection.
+        """
+        try:
+            key, version, correlation_id, client_id_size = unpack_fixed(frame)
+        except StructError as error:
+            raise ProtocolError(f"a request of {len(frame)} bytes has no header") from error
+        api = self._apis.get(key) or self._load(key)
+        codec = api.codecs.get(version)
+        if codec is None:
+            if not api.min_version <= version <= api.max_version:
+                if key != ApiKey.API_VERSIONS:
+                    raise ProtocolError(_why_not_served(api, version))
+                self._refuse_version(api, exchange, correlation_id)
+                return
+            codec = api.codec(version)
+        decode, encode, request_header, response_header = codec
+        client_id, position = read_client_id(frame, client_id_size, request_header)
+        context = self._make_context(
+            self.services,
+            exchange,
+            api.key,
+            version,
+            correlation_id,
+            client_id,
+            response_header,
+            encode,
+        )
+        if self.services.image.client_quotas and self.throttler is not None:
+            handle = self.interceptor or self.handle
+            self.throttler.serve(handle, api, context, partial(decode, frame, position), len(frame))
+            return
+        request, _ = decode(frame, position)
+        (self.interceptor or self.handle)(api, context, request)
+
+    def handle(self, api: Api, context: NodeContext, request: Message) -> None:
+        """Call the handler, and send what it returns, now or when that is ready."""
+        try:
+            result = api.handler(context, request)
+        except Exception as error:
+            if _is_clients_fault(error):
+                raise
+            result = error_response(context, request, api.refusal, error)
+        if isinstance(result, Message):
+            respond(context, request, result, api.refusal)
+        elif result is None:
+            return
+        elif isinstance(result, Generator):
+            respond_in_slices(context, request, result, api.refusal)
+        else:
+            waiting = self._await(api, context, request, result)
+            self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
+
+    def _serve_own_request(self, request: Message, on_response: Callable[[Message], None]) -> None:
+        """Answer this broker itself, without connection or codec, perhaps before this returns."""
+        api = self._apis.get(request.api_key) or self._load(request.api_key)
+        context = _OwnRequest(self.services, api, on_response)
+        try:
+            result = api.handler(context, request)
+            if isinstance(result, Generator):
+                result = at_once(result)
+        except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
+            result = error_response(context, request, api.refusal, error)
+        if result is not None:
+            assert isinstance(result, Message), "coordinators and leaders answer without tasks"
+            on_response(result)
+
+    def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:
+        """ApiVersions, which must be answered in any version, in the body of version 0."""
+        encode = api.codec(0)[1]
+        context = self._make_context(
+            self.services, exchange, api.key, 0, correlation_id, None, 0, encode
+        )
+        response = api.refusal(context, None, KafkaError(ErrorCode.UNSUPPORTED_VERSION))
+        assert response is not None, "its refusal always answers"
+        context.send_response(response)
+
+    def _load(self, key: int) -> Api:
+        if key not in self._modules:
+            raise ProtocolError(f"api key {key} is not served here")
+        name = ApiKey(key)
+        api = self._apis[key] = Api(name, self._advertised[name], self._modules[name])
+        return api
+
+    async def _await(
+        self, api: Api, context: NodeContext, request: Message, result: Awaitable[Message | None]
+    ) -> None:
+        response: Message | None
+        try:
+            response = await result
+        except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
+            if _is_clients_fault(error):
+                context.exchange.close(str(error))
+                return
+            response = error_response(context, request, api.refusal, error)
+        if response is not None:
+            respond(context, request, response, api.refusal)
+
+
+class _OwnRequest(RequestContext):
+    """In the newest version, as between brokers of one release."""
+
+    def __init__(
+        self, services: BrokerServices, api: Api, on_response: Callable[[Message], None]
+    ) -> None:
+        self.services = services
+        self.api_key = api.key
+        self.version = api.max_version
+        self.client_id = None
+        self._on_response = on_response
+
+    @property
+    def caller(self) -> Caller:
+        return THIS_NODE
+
+    def send_response(self, response: Message) -> None:
+        """Hand the response over as it is."""
+        self._on_response(response)
+
+
+def _why_not_served(api: Api, version: int) -> str:
+    title = api.key.name.title().replace("_", "")
+    dropped = "; Kafka 4 has dropped the older ones" if 0 <= version < api.min_version else ""
+    return (
+        f"{api.key.name} version {version} is not served: "
+        f"{title} has versions {api.min_version} to {api.max_version}{dropped}"
+    )
+
+
+def _is_clients_fault(error: Exception) -> bool:
+    """Whether Kafka would close the connection: what the client sent cannot be understood. What we
+    made and cannot be written is our own fault.
+    """
+    return isinstance(error, ProtocolError) and not isinstance(error, UnencodableMessage)

@@ -1,0 +1,75 @@
+"""Responses that take long to make or to encode, and let others be served meanwhile (ADR 41)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+from typing import Any, Final
+
+from minikafka.protocol.encoding import compile_element_encoder
+from minikafka.protocol.schema import fields_of
+from minikafka.protocol.types import EncodedArray, Message, Struct
+from minikafka.runtime.slices import Steps, run_in_slices
+from minikafka.server.dispatch.context import NodeContext
+from minikafka.server.dispatch.handlers import Refusal, error_response, respond
+
+_STRUCTS_AT_ONCE: Final = 2000
+"""So many are encoded in a millisecond or two."""
+
+
+def respond_in_slices(
+    context: NodeContext, request: Message, work: Steps[Message | None], refusal: Refusal
+) -> None:
+    """Do the work, then encode and send the response that it returns; None: it has answered."""
+    run_in_slices(_respond(context, request, work, refusal))
+
+
+def _respond(
+    context: NodeContext, request: Message, work: Steps[Message | None], refusal: Refusal
+) -> Steps[None]:
+    try:
+        response = yield from work
+        if response is not None and _count(response) > _STRUCTS_AT_ONCE:
+            yield from _encode_arrays(type(response), context.version, response)
+    except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
+        response = error_response(context, request, refusal, error)
+    if response is not None:
+        respond(context, request, response, refusal)
+
+
+def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Steps[None]:
+    """Put their bytes in the place of the elements of its arrays, one after the other."""
+    for name, element_type, elements in _unencoded_arrays(struct):
+        encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
+        for element in elements:
+            if _count(element) > _STRUCTS_AT_ONCE:
+                yield from _encode_arrays(message, version, element)
+            encode(element, encoded.append)
+            yield
+        setattr(struct, name, encoded)
+
+
+def _count(struct: Struct) -> int:
+    """The structs in its arrays, at any depth, that are to be encoded; it stops at too many."""
+    count = 0
+    for _, element_type, elements in _unencoded_arrays(struct):
+        count += len(elements)
+        for element in elements if _array_fields(element_type) else ():
+            if count > _STRUCTS_AT_ONCE:
+                return count
+            count += _count(element)
+    return count
+
+
+def _unencoded_arrays(struct: Struct) -> Iterator[tuple[str, type, list[Any]]]:
+    for name, element_type in _array_fields(type(struct)):
+        elements = getattr(struct, name)
+        if elements and type(elements) is not EncodedArray:
+            yield name, element_type, elements
+
+
+@cache
+def _array_fields(struct_type: type) -> list[tuple[str, type]]:
+    """(name, type of the elements) of each array of structs."""
+    fields = fields_of(struct_type)
+    return [(each.name, each.struct) for each in fields if each.is_array and each.struct]

@@ -1,0 +1,202 @@
+"""Applies the quotas of clients at the gate, while the cluster has any.
+
+A client that is over one is answered at once and told a `throttle_time_ms`, for which its
+connection is not read (KIP-219). So who waits by itself does not wait twice, and who does not is
+held all the same. What brokers ask of each other is exempt.
+"""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import CLUSTER_ACTIONS, ApiKey
+from minikafka.protocol.principal import ANONYMOUS
+from minikafka.server.dispatch.context import RequestContext
+from minikafka.server.network.mute_state import THROTTLED
+from minikafka.server.quotas.lookup import (
+    CONSUMER_BYTE_RATE,
+    PRODUCER_BYTE_RATE,
+    REQUEST_PERCENTAGE,
+)
+from minikafka.server.quotas.meters import Meters
+from minikafka.server.quotas.rates import Rate, Window
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from minikafka.protocol.types import Message
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.dispatch.handlers import Api
+    from minikafka.server.network.client_connection import ClientConnection
+
+_SIZE_PREFIX_BYTES: Final = 4
+_BROKERS_ADD_PARTITIONS_SINCE: Final = 4
+_PERCENT_PER_NS: Final = 100 / 1e9
+_LOOK_EVERY_S: Final = 60.0
+"""A connection that was closed during a long throttle is let go after this."""
+
+
+class Throttler:
+    """Owns a broker's meters, and the timers of the connections that are muted."""
+
+    def __init__(self, services: BrokerServices) -> None:
+        settings = services.settings
+        window = Window(settings.quota_window_num, settings.quota_window_size_seconds * 1000)
+        self._produced = Meters(PRODUCER_BYTE_RATE, Rate, window)
+        self.fetched = Meters(CONSUMER_BYTE_RATE, Rate, window)
+        self._request_time = Meters(REQUEST_PERCENTAGE, Rate, window)
+        self._loop: asyncio.AbstractEventLoop = services.loop
+        self._clock = services.wall_clock
+        self._muted_until: dict[ClientConnection, float] = {}
+
+    def serve(
+        self,
+        handle: Callable[[Api, Any, Any], None],
+        api: Api,
+        context: Any,
+        decode: Callable[[], tuple[Message, int]],
+        size_bytes: int,
+    ) -> None:
+        """Decode and handle a request of so many bytes, and charge its client.
+
+        Request time is what this call takes. It is known afterwards, and holds up the next request.
+        """
+        began_ns = self._clock.now_ns()
+        request, _ = decode()
+        if _is_exempt(context, request):
+            handle(api, context, request)
+            return
+        metered, now_ms = MeteredContext(context, self), context.now_ms()
+        if api.key == ApiKey.PRODUCE and (produced := metered.meter(self._produced)):
+            rate, limit = produced
+            rate.record(_SIZE_PREFIX_BYTES + size_bytes, now_ms)
+            self.mute(context.exchange.connection, rate.throttle_time_ms(limit, now_ms))
+        request_time = metered.meter(self._request_time)
+        if request_time is not None and getattr(request, "acks", None) != 0:
+            wait_ms = request_time[0].throttle_time_ms(request_time[1], now_ms)
+            self.mute(
+                context.exchange.connection, min(wait_ms, self._request_time.window.sample_ms)
+            )
+        handle(api, metered, request)
+        if request_time is not None:
+            took_ns = max(0, self._clock.now_ns() - began_ns)
+            request_time[0].record(took_ns * _PERCENT_PER_NS, now_ms)
+
+    def mute(self, connection: ClientConnection, throttle_time_ms: int) -> int:
+        """Read nothing for at least this long; returns the ms for which that is so."""
+        now = self._loop.time()
+        until = self._muted_until.get(connection, now)
+        if throttle_time_ms > 0 and not connection.closed:
+            is_muted = connection in self._muted_until
+            until = self._muted_until[connection] = max(until, now + throttle_time_ms / 1000)
+            if not is_muted:
+                connection.mute(THROTTLED)
+                self._unmute_later(connection, until - now)
+        return max(0, round((until - now) * 1000))
+
+    def forget_usage(self) -> None:
+        """Every client begins anew, and is read again."""
+        for meters in (self._produced, self.fetched, self._request_time):
+            meters.clear()
+        for connection in list(self._muted_until):
+            self._unmute(connection)
+
+    def _unmute_later(self, connection: ClientConnection, left_s: float) -> None:
+        delay_s = min(ceil(left_s * 1000) / 1000, _LOOK_EVERY_S)  # timers count in ms
+        self._loop.call_later(delay_s, self._unmute_if_due, connection)
+
+    def _unmute_if_due(self, connection: ClientConnection) -> None:
+        if connection not in self._muted_until:
+            return
+        left_s = self._muted_until[connection] - self._loop.time()
+        if left_s >= 0.001 and not connection.closed:
+            self._unmute_later(connection, left_s)
+        else:
+            self._unmute(connection)
+
+    def _unmute(self, connection: ClientConnection) -> None:
+        del self._muted_until[connection]
+        if not connection.closed:
+            connection.unmute(THROTTLED)
+
+
+class MeteredContext(RequestContext):
+    """A request whose response tells how long its connection stays muted."""
+
+    __slots__ = ("_throttler",)
+
+    def __init__(self, plain: RequestContext, throttler: Throttler) -> None:
+        super().__init__(
+            plain.services,
+            plain.exchange,
+            plain.api_key,
+            plain.version,
+            plain.correlation_id,
+            plain.client_id,
+            plain.response_header_version,
+            plain.encode,
+        )
+        self._throttler = throttler
+
+    def meter(self, meters: Meters[Rate]) -> tuple[Rate, float] | None:
+        """The client's rate and limit, if it has such a quota."""
+        quotas = self.services.image.client_quotas
+        return meters.of(quotas, self.principal.name, self.client_id or "", self.now_ms())
+
+    def fetch_max_bytes(self, asked_bytes: int) -> int:
+        """No more than the quota allows after a quiet time, or the client would never be served."""
+        fetched = self._throttler.fetched
+        if (found := self.meter(fetched)) is None:
+            return asked_bytes
+        return int(min(asked_bytes, found[1] * fetched.window.least_ms / 1000))
+
+    def may_send(self, size_bytes: int) -> bool:
+        """Charge fetched records; or if they exceed the quota, throttle and charge nothing.
+
+        After a quiet time even a batch that exceeds it alone is sent, which Kafka never does.
+        """
+        if not size_bytes or (found := self.meter(self._throttler.fetched)) is None:
+            return True
+        (rate, limit), now_ms = found, self.now_ms()
+        wait_ms = rate.throttle_time_ms(limit, now_ms, size_bytes)
+        self._throttler.mute(self.exchange.connection, wait_ms)
+        if wait_ms and not rate.is_fresh(now_ms):
+            return False
+        rate.record(size_bytes, now_ms)
+        return True
+
+    def charge_fetched(self, size_bytes: int) -> None:
+        """Charge records that are sent in any case, for they are acquired; throttle afterwards."""
+        if size_bytes and (found := self.meter(self._throttler.fetched)) is not None:
+            (rate, limit), now_ms = found, self.now_ms()
+            rate.record(size_bytes, now_ms)
+            self._throttler.mute(self.exchange.connection, rate.throttle_time_ms(limit, now_ms))
+
+    def send_response(self, response: Any) -> None:
+        """The throttle time that the controller has named mutes the connection, too."""
+        named_ms = getattr(response, "throttle_time_ms", None)
+        if named_ms is not None:
+            response.throttle_time_ms = self._throttler.mute(self.exchange.connection, named_ms)
+        super().send_response(response)
+
+
+def _is_exempt(context: RequestContext, request: Any) -> bool:
+    """Requests between brokers, and those of a client that has not logged in yet."""
+    if context.api_key == ApiKey.API_VERSIONS:
+        connection = context.exchange.connection
+        return connection.security.sasl is not None and connection.principal == ANONYMOUS
+    return _is_between_brokers(context, request) and context.caller.may(Right.CLUSTER_ACTION)
+
+
+def _is_between_brokers(context: RequestContext, request: Any) -> bool:
+    """By its form, which any client can give it."""
+    key = context.api_key
+    if key == ApiKey.FETCH:
+        state = request.replica_state
+        return bool(request.replica_id >= 0 or (state is not None and state.replica_id >= 0))
+    if key == ApiKey.ADD_PARTITIONS_TO_TXN:
+        return context.version >= _BROKERS_ADD_PARTITIONS_SINCE
+    return key in CLUSTER_ACTIONS

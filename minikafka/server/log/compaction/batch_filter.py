@@ -1,0 +1,193 @@
+"""What compaction leaves of one batch: pure functions from bytes to bytes.
+
+Offsets never change: a batch keeps its base offset and the distance to its last one, also when
+records inside of it are gone, even all of them (gaps are how a compacted log looks). Records that
+stay keep their bytes. A batch of which everything stays is not touched at all, unless it gets a
+*delete horizon*: then attribute bit 6 is set, the base timestamp becomes the time from which its
+tombstones may go, and the timestamps are written relative to that (KIP-534).
+"""
+
+import itertools
+from collections.abc import Generator, Iterator, Sequence
+
+from minikafka.records.batch import (
+    CONTROL_BIT,
+    DELETE_HORIZON_BIT,
+    NO_TIMESTAMP,
+    TIMESTAMP_TYPE_BIT,
+    TRANSACTIONAL_BIT,
+    BatchHeader,
+    encode_batch,
+)
+from minikafka.records.compression import compress
+from minikafka.records.varint import int64, read_varint, read_varlong, varint
+from minikafka.server.log.compaction.batch_reader import records_of
+from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
+from minikafka.server.log.compaction.record_positions import (
+    RECORDS_PER_STEP,
+    record_bounds,
+    record_offsets,
+)
+
+CANDIDATES_PER_STEP = 100
+_INDEXES = tuple(range(RECORDS_PER_STEP))  # a range would make each number anew
+
+Run = tuple[int, int]
+"""(start, stop) of consecutive records in a decompressed body."""
+Candidates = tuple[int, Sequence[int], list[int], bool]
+"""Of consecutive records: the first offset, their `record_bounds`, the indexes of those meant, and
+whether these are known to be the newest of their keys."""
+Retained = tuple[int, bytes]
+"""(largest timestamp, bytes) of what stays of a batch."""
+
+
+def filter_batch(
+    header: BatchHeader,
+    batch: bytes,
+    offsets: OffsetMap,
+    live: LiveOffsets,
+    *,
+    wall_ms: int,
+    horizon_ms: int,
+) -> Generator[int, None, Retained | None]:
+    """Returns what stays of a data batch, None if nothing does; yields 0 after each step.
+
+    `horizon_ms` is the delete horizon for tombstones that have none yet.
+    """
+    keep_tombstones = not header.has_delete_horizon or wall_ms < header.base_timestamp
+    data, start = records_of(header, batch)
+    found = RecordFilter(header, data)
+    for candidates in _candidates(data, start, record_offsets(header), live):
+        found.keep(candidates, offsets, keep_tombstones=keep_tombstones)
+        yield 0
+    if not found.kept_count:
+        return None
+    new_horizon_ms = horizon_ms if found.has_tombstone and not header.has_delete_horizon else None
+    if found.kept_count == header.record_count and new_horizon_ms is None:
+        return header.max_timestamp, batch
+    parts = []
+    for start, stop in found.runs:
+        if new_horizon_ms is None:
+            parts.append(data[start:stop])
+        else:
+            parts.append(restamp(data, (start, stop), header.base_timestamp, horizon_ms))
+            yield 0
+    is_append_time = header.attributes & TIMESTAMP_TYPE_BIT
+    timestamp = header.max_timestamp if is_append_time else found.max_timestamp
+    body = compress(header.codec, b"".join(parts))
+    batch = replace_records(header, body, found.kept_count, timestamp, new_horizon_ms)
+    yield 0
+    return timestamp, batch
+
+
+def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[Candidates]:
+    """The records from `at` on that may be the newest of their keys, a step at a time."""
+    while left and not live.are_superseded(left[0], left[-1]):
+        bounds = record_bounds(data, at, len(left))
+        count = len(bounds) - 1
+        indexes = list(itertools.compress(_INDEXES, live.candidates(left[:count])))
+        are_newest = live.is_exact(left[:count])
+        for first in range(0, len(indexes) or 1, CANDIDATES_PER_STEP):
+            yield left[0], bounds, indexes[first : first + CANDIDATES_PER_STEP], are_newest
+        at, left = bounds[-1], left[count:]
+
+
+def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retained:
+    """A transaction marker that is no longer needed, with this delete horizon."""
+    data, start = records_of(header, batch)
+    body = restamp(data, (start, len(data)), header.base_timestamp, horizon_ms)
+    timestamp = header.max_timestamp
+    return timestamp, replace_records(header, body, header.record_count, timestamp, horizon_ms)
+
+
+class RecordFilter:
+    """Looks through the records of one batch, some at a time, and notes which stay.
+
+    `runs` are those that stay, as positions in `data`, `kept_count` their number,
+    `max_timestamp` their largest timestamp, `has_tombstone` whether one of them has no value.
+    """
+
+    def __init__(self, header: BatchHeader, data: bytes) -> None:
+        self._data = data
+        self.runs: list[Run] = []
+        self.kept_count = 0
+        self.max_timestamp = NO_TIMESTAMP
+        self.has_tombstone = False
+        self._base_timestamp = header.base_timestamp
+
+    def keep(self, records: Candidates, offsets: OffsetMap, *, keep_tombstones: bool) -> None:
+        """Look at the next records.
+
+        One stays if it has a key, is the newest of that key, and has a value or `keep_tombstones`.
+        Raises MalformedRecordError, IndexError.
+        """
+        data, latest, runs = self._data, offsets.latest, self.runs
+        first_offset, bounds, indexes, are_newest = records
+        deltas, following = [], -1
+        for index in indexes:
+            at = start = bounds[index]
+            while data[at] >= 0x80:  # the length
+                at += 1
+            at += 2
+            byte = data[at]
+            if byte < 0x80:
+                delta, at = (byte >> 1) ^ -(byte & 1), at + 1
+            else:
+                delta, at = read_varlong(data, at)
+            while data[at] >= 0x80:  # the offset delta
+                at += 1
+            byte = data[at + 1]
+            if byte & 1:  # the lowest bit of a varint makes a length negative: there is no key
+                continue
+            length, at = (byte >> 1, at + 2) if byte < 0x80 else read_varint(data, at + 1)
+            is_tombstone = data[at + length] & 1
+            if not are_newest and first_offset + index < latest(data[at : at + length]):
+                continue
+            if is_tombstone:
+                if not keep_tombstones:
+                    continue
+                self.has_tombstone = True
+            deltas.append(delta)
+            if index == following:
+                start, _ = runs.pop()
+            following = index + 1
+            runs.append((start, bounds[following]))
+        if deltas:
+            self.kept_count += len(deltas)
+            self.max_timestamp = max(self.max_timestamp, self._base_timestamp + max(deltas))
+
+
+def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int) -> bytes:
+    """The records of a run, their timestamps relative to another base."""
+    at, end = run
+    parts: list[bytes] = []
+    while at < end:
+        length, at = read_varint(data, at)
+        stop = at + length
+        delta, rest = read_varlong(data, at + 1)
+        stamp = varint(int64(base_timestamp + delta - new_base_timestamp))
+        parts += (varint(1 + len(stamp) + stop - rest), data[at : at + 1], stamp, data[rest:stop])
+        at = stop
+    return b"".join(parts)
+
+
+def replace_records(
+    header: BatchHeader, body: bytes, record_count: int, max_timestamp: int, horizon_ms: int | None
+) -> bytes:
+    """The batch of `header` with other records: `body` in the batch's codec.
+
+    `horizon_ms` is its new delete horizon, None to leave base timestamp and attributes alone.
+    """
+    header = header._replace(record_count=record_count, max_timestamp=max_timestamp)
+    if horizon_ms is not None:
+        attributes = header.attributes | DELETE_HORIZON_BIT
+        header = header._replace(attributes=attributes, base_timestamp=horizon_ms)
+    return encode_batch(header, body)
+
+
+def empty_batch(header: BatchHeader) -> bytes:
+    """The batch without its records: what keeps a producer's last sequence, or a last offset."""
+    attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT | CONTROL_BIT)
+    return encode_batch(
+        header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0), b""
+    )

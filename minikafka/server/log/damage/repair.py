@@ -1,0 +1,241 @@
+"""Skips what is broken in the log of a partition that is not in use (ADR 40).
+
+A damaged stretch is replaced by a batch without records that spans its offsets, as compaction
+leaves them. So no offset changes or is given out again, and consumers, followers, recovery and
+Apache Kafka all read on without knowing of repairs.
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import chain, groupby, pairwise
+from typing import NamedTuple
+
+from minikafka.records.batch import (
+    MAGIC,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    NO_SEQUENCE,
+    NO_TIMESTAMP,
+    BatchHeader,
+)
+from minikafka.records.control import EndTransactionMarker, end_transaction_batch
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.compaction.batch_filter import empty_batch
+from minikafka.server.log.damage.cut_files import CutFiles
+from minikafka.server.log.damage.scan import Damage, WholeBatch, scan_for_damage
+from minikafka.server.log.leader_epoch_recovery import read_leader_epochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.log_loader import attach_segments
+from minikafka.server.log.segment import DEFAULT_INDEX_INTERVAL_BYTES, Segment
+from minikafka.server.log.segment_files import (
+    CLEANED_SUFFIX,
+    INDEX_SUFFIX,
+    LOG_SUFFIX,
+    TIME_INDEX_SUFFIX,
+)
+
+_COPY_BYTES = 1 << 20
+
+
+class Loss(NamedTuple):
+    """A damaged stretch of a segment, which held the offsets [first_offset, end_offset).
+
+    `open_producers` had a transaction open there, whose commit marker may have been in it.
+    `replacement` are the batches that take its place.
+    """
+
+    segment: Segment
+    damage: Damage
+    first_offset: int
+    end_offset: int
+    open_producers: tuple[int, ...]
+    replacement: bytes
+
+
+class LogRepair:
+    """The repair of the log in `directory`, whose log directory the caller has locked.
+
+    `log_end_offset` is known after a clean stop. If it is None, a damaged end of the last segment
+    is left to recovery.
+    """
+
+    def __init__(self, disk: Disk, directory: str, log_end_offset: int | None) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._log_end_offset = log_end_offset
+        self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
+        self._epoch = 0  # of the last good batch
+        self._open_transactions: dict[int, BatchHeader] = {}  # the last batch, by producer id
+
+    def find_losses(self) -> list[Loss]:
+        """Read every batch; changes nothing. OSError."""
+        names = {status.name: status for status in self._disk.scan(self._directory)}
+        segments = attach_segments(self._disk, self._directory, names)
+        losses: list[Loss] = []
+        for segment, following in pairwise([*segments, None]):
+            assert segment is not None
+            try:
+                if following is None:
+                    losses += self._losses_in(segment, self._log_end_offset, None)
+                else:
+                    first = next(_parts(following), None)
+                    losses += self._losses_in(segment, following.base_offset, first)
+            finally:
+                segment.close()
+        return losses
+
+    def _losses_in(
+        self, segment: Segment, end_offset: int | None, behind: WholeBatch | Damage | None
+    ) -> Iterator[Loss]:
+        offset, damage = segment.base_offset, None
+        for part, following in pairwise(chain(_parts(segment), [behind])):
+            if isinstance(part, WholeBatch):
+                part = self._in_order(part, following, offset, end_offset)
+            if isinstance(part, Damage):
+                damage = part if damage is None else damage._replace(size=damage.size + part.size)
+                continue
+            assert part is not None, "only the last one may be missing"
+            header = part.header
+            if damage is not None:
+                yield self._loss(segment, damage, range(offset, header.base_offset), header)
+            offset, damage, self._epoch = header.next_offset, None, header.partition_leader_epoch
+            if header.is_control:
+                self._open_transactions.pop(header.producer_id, None)
+            elif header.is_transactional:
+                self._open_transactions[header.producer_id] = header
+        if damage is not None and end_offset is not None:
+            after = behind.header if isinstance(behind, WholeBatch) else None
+            yield self._loss(segment, damage, range(offset, end_offset), after)
+
+    def _in_order(
+        self,
+        batch: WholeBatch,
+        following: WholeBatch | Damage | None,
+        offset: int,
+        end_offset: int | None,
+    ) -> WholeBatch | Damage:
+        """The CRC leaves out base offset and leader epoch: they must fit the neighbours'."""
+        header, epoch = batch.header, batch.header.partition_leader_epoch
+        is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)
+        is_of_other_epoch = 0 <= epoch < self._epoch or epoch < -1
+        if isinstance(following, WholeBatch):
+            after = following.header
+            is_misplaced |= (
+                offset < header.base_offset and offset < after.base_offset < header.next_offset
+            )
+            is_of_other_epoch |= self._epoch <= after.partition_leader_epoch < epoch
+        if is_misplaced or is_of_other_epoch:
+            reason = f"offset {header.base_offset} of leader epoch {epoch} is out of order"
+            return Damage(batch.position, header.size_bytes, reason)
+        return batch
+
+    def _loss(
+        self, segment: Segment, damage: Damage, offsets: range, after: BatchHeader | None
+    ) -> Loss:
+        """Abort markers are written anew from the transaction index: without them consumers would
+        take the producer's next transaction for aborted too.
+        """
+        aborted = {
+            each.last_offset: each.producer_id
+            for each in segment.transaction_index.entries()
+            if each.last_offset in offsets and each.producer_id in self._open_transactions
+        }
+        starts = [start for _, start in self._epochs.entries() if start in offsets]
+        bounds = {offsets.start, offsets.stop, *starts, *aborted, *(at + 1 for at in aborted)}
+        batches = []
+        for first, end in pairwise(sorted(bounds) if offsets else ()):
+            epoch = self._epochs.at(first)
+            if after is not None:
+                epoch = min(epoch, after.partition_leader_epoch)
+            self._epoch = max(self._epoch, epoch)
+            last = self._open_transactions.pop(aborted.get(first, NO_PRODUCER_ID), None)
+            if last is None:
+                batches.append(_placeholder(first, end, self._epoch))
+            else:
+                batches.append(_abort_marker(last, first, self._epoch))
+        producers = tuple(self._open_transactions) if offsets else ()
+        return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
+
+    def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str]:
+        """Write the damaged segments anew; the files that keep each loss's bytes. OSError."""
+        cut_files, kept = CutFiles(self._disk, self._directory, wall_ms), []
+        for segment, group in groupby(losses, lambda loss: loss.segment):
+            own = list(group)
+            try:
+                for loss in own:
+                    start, end = loss.damage.position, loss.damage.position + loss.damage.size
+                    kept.append(cut_files.keep_bytes(segment.file, start, end, loss.first_offset))
+                self._rewrite(segment, own)
+            finally:
+                segment.close()
+        return kept
+
+    def _rewrite(self, segment: Segment, losses: Sequence[Loss]) -> None:
+        """A crash leaves the old `.log` or the new one, at worst without indexes."""
+        disk = self._disk
+        new = Segment.create(disk, self._directory, segment.base_offset, 0, 0, CLEANED_SUFFIX)
+        try:
+            position = 0
+            for loss in losses:
+                _copy(segment, new, position, loss.damage.position)
+                new.file.append([loss.replacement])
+                position = loss.damage.position + loss.damage.size
+            _copy(segment, new, position, segment.size)
+            new.reset_indexes()
+            for part in _parts(new):
+                if isinstance(part, WholeBatch):
+                    header = part.header
+                    extent = header.last_offset, header.max_timestamp, header.size_bytes
+                    new.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
+            disk.sync_paths_now([*new.write_indexes(), new.files.path(LOG_SUFFIX)])
+        except OSError:
+            new.files.remove()
+            raise
+        finally:
+            new.close()
+        for path in map(segment.files.path, (INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
+            if disk.exists(path):
+                disk.unlink(path)
+        for kind in (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX):
+            disk.fsync_dir_now(self._directory)
+            disk.rename(new.files.path(kind), segment.files.path(kind))
+        disk.fsync_dir_now(self._directory)
+
+
+def _parts(segment: Segment) -> Iterator[WholeBatch | Damage]:
+    return scan_for_damage(segment.file.pread, 0, segment.file.size, segment.base_offset)
+
+
+def _copy(source: Segment, target: Segment, start: int, end: int) -> None:
+    for position in range(start, end, _COPY_BYTES):
+        target.file.append([source.file.pread(min(_COPY_BYTES, end - position), position)])
+
+
+def _placeholder(first_offset: int, end_offset: int, epoch: int) -> bytes:
+    return empty_batch(
+        BatchHeader(
+            base_offset=first_offset,
+            batch_length=0,
+            partition_leader_epoch=epoch,
+            magic=MAGIC,
+            crc=0,
+            attributes=0,
+            last_offset_delta=end_offset - first_offset - 1,
+            base_timestamp=NO_TIMESTAMP,
+            max_timestamp=NO_TIMESTAMP,
+            producer_id=NO_PRODUCER_ID,
+            producer_epoch=NO_PRODUCER_EPOCH,
+            base_sequence=NO_SEQUENCE,
+            record_count=0,
+        )
+    )
+
+
+def _abort_marker(last: BatchHeader, offset: int, epoch: int) -> bytes:
+    return end_transaction_batch(
+        EndTransactionMarker(committed=False, coordinator_epoch=0),
+        producer_id=last.producer_id,
+        producer_epoch=last.producer_epoch,
+        timestamp_ms=last.max_timestamp,
+        base_offset=offset,
+        leader_epoch=epoch,
+    )

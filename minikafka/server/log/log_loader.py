@@ -1,0 +1,241 @@
+"""Opening the files of a log: what a clean stop left is believed, what a crash left is recovered.
+
+After a clean stop only the producer snapshot, the last index entry and the batch headers behind it
+are read; after a crash see `recovery`. Before that, what an interrupted deletion or compaction left
+is removed, and an interrupted swap finished.
+
+Stricter than Kafka in two places where Kafka loses data without a word: a tail that a clean stop
+cannot have left is repaired like a crash's, and a missing producer snapshot means that the log is
+read from its start, not that there were no producers.
+"""
+
+import logging
+
+from minikafka.runtime.disk import Disk, FileStatus
+from minikafka.server.log.batches import NoBatchError, scan_batches, walk_headers
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.leader_epoch_recovery import read_leader_epochs, verified_leader_epochs
+from minikafka.server.log.leader_epochs import LeaderEpochs
+from minikafka.server.log.producers.recovery import rebuild_producers
+from minikafka.server.log.producers.snapshots import SUFFIX as SNAPSHOT_SUFFIX
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.recovery import LoadedLog, recover
+from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segment_files import (
+    CLEANED_SUFFIX,
+    DELETED_SUFFIX,
+    INDEX_SUFFIX,
+    LOG_SUFFIX,
+    SWAP_SUFFIX,
+    TIME_INDEX_SUFFIX,
+    TRANSACTION_INDEX_SUFFIX,
+)
+from minikafka.server.log.segments import index_of_segment
+from minikafka.server.settings.topic import TopicSettings
+
+_LOG = logging.getLogger("minikafka.log")
+
+_OFFSET_DIGITS = 20
+
+
+def load(
+    disk: Disk,
+    directory: str,
+    *,
+    clean: bool,
+    recovery_point: int,
+    log_start_offset: int,
+    settings: TopicSettings,
+    producer_expiration_ms: int,
+    wall_ms: int,
+    may_have_gaps: bool,
+    keep_below: int = 0,
+) -> LoadedLog:
+    """Open the files of one log, repairing what needs it.
+
+    `may_have_gaps` is true of compacted logs: whole offsets may be missing there. Raises
+    CorruptLogError for what must not be cut away: an old message format, a sealed segment that
+    cannot be read, or damage before the offset `keep_below`.
+    """
+    names = {status.name: status for status in disk.scan(directory)}
+    _remove_leftovers(disk, directory, names)
+    segments = attach_segments(disk, directory, names)
+    epochs = read_leader_epochs(disk, directory)
+    loaded = LoadedLog(
+        segments,
+        epochs or LeaderEpochs(),
+        ProducerStates(producer_expiration_ms),
+        ProducerSnapshots(disk, directory, _offsets_of(names, SNAPSHOT_SUFFIX)),
+        log_start_offset,
+    )
+    if not segments:
+        reserved_bytes = settings.segment_bytes if settings.preallocate else 0
+        segments.append(Segment.create(disk, directory, log_start_offset, wall_ms, reserved_bytes))
+        loaded.snapshots.delete_above(-1)
+        loaded.leader_epochs.clear()
+        return loaded
+    if clean and not _ends_with_whole_batch(segments[-1], loaded, may_have_gaps):
+        clean, recovery_point = False, segments[-1].base_offset
+    if not clean:
+        recover(
+            disk,
+            directory,
+            loaded,
+            first=max(0, index_of_segment(segments, recovery_point)),
+            log_start_offset=log_start_offset,
+            index_interval_bytes=settings.index_interval_bytes,
+            may_have_gaps=may_have_gaps,
+            keep_below=keep_below,
+            wall_ms=wall_ms,
+        )
+    loaded.snapshots.delete_above(loaded.log_end_offset)
+    if clean:
+        loaded.snapshots.keep_only(segment.base_offset for segment in segments)
+        rebuild_producers(
+            segments,
+            loaded.producers,
+            loaded.snapshots,
+            log_start_offset=log_start_offset,
+            end_offset=loaded.log_end_offset,
+            wall_ms=wall_ms,
+        )
+    loaded.leader_epochs = verified_leader_epochs(
+        epochs and loaded.leader_epochs,
+        directory,
+        segments,
+        log_start_offset,
+        loaded.log_end_offset,
+    )
+    loaded.leader_epochs.truncate_from_end(loaded.log_end_offset)
+    return loaded
+
+
+# -- which files are there ------------------------------------------------------------------------
+
+
+def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> None:
+    """Delete what an interrupted deletion or compaction left; finish an interrupted swap.
+
+    A `.swap` file is a compacted segment that was complete: it takes the place of the segments it
+    was made from. Its offset and time indexes are made anew.
+    """
+    for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
+        _finish_swap(disk, directory, names, names[name])
+    for name in list(names):
+        if name.endswith((DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX, ".tmp")):
+            disk.unlink(f"{directory}/{names.pop(name).name}")
+    logs = set(_offsets_of(names, LOG_SUFFIX))
+    for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
+        for base in _offsets_of(names, suffix):
+            if base not in logs:
+                _LOG.warning("%s/%020d%s: deleted, it has no .log", directory, base, suffix)
+                disk.unlink(f"{directory}/{base:020d}{suffix}")
+                del names[f"{base:020d}{suffix}"]
+
+
+def _finish_swap(
+    disk: Disk, directory: str, names: dict[str, FileStatus], swap: FileStatus
+) -> None:
+    base = int(swap.name[:_OFFSET_DIGITS])
+    path = f"{directory}/{swap.name}"
+    end = base + 1
+    file = disk.open(path, create=False)
+    try:
+        for _, header, _ in scan_batches(file, path, swap.size):
+            end = header.next_offset
+    except NoBatchError as fault:
+        raise CorruptLogError(path, fault.position, fault.reason) from fault
+    finally:
+        file.close()
+    for name in list(names):
+        replaced = name[:_OFFSET_DIGITS].isdigit() and base <= int(name[:_OFFSET_DIGITS]) < end
+        if replaced and name.endswith((LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX)):
+            disk.unlink(f"{directory}/{name}")
+            del names[name]
+    for final in (f"{base:020d}{TRANSACTION_INDEX_SUFFIX}", f"{base:020d}{LOG_SUFFIX}"):
+        if (found := names.pop(final + SWAP_SUFFIX, None)) is not None:
+            disk.rename(f"{directory}/{found.name}", f"{directory}/{final}")
+            names[final] = FileStatus(final, found.size, found.modified_ms, is_directory=False)
+
+
+def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
+    """The segments among these files of `directory`, in order; none is opened."""
+    segments = []
+    for base in sorted(_offsets_of(names, LOG_SUFFIX)):
+        stem = f"{base:020d}"
+        status = names[stem + LOG_SUFFIX]
+        segment = Segment(
+            disk,
+            directory,
+            base,
+            status.size,
+            status.modified_ms,
+            has_transaction_index=stem + TRANSACTION_INDEX_SUFFIX in names,
+        )
+        segment.indexes_written = stem + INDEX_SUFFIX in names and stem + TIME_INDEX_SUFFIX in names
+        segments.append(segment)
+    return segments
+
+
+def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
+    length = _OFFSET_DIGITS + len(suffix)
+    return [
+        int(name[:_OFFSET_DIGITS])
+        for name in names
+        if len(name) == length and name.endswith(suffix) and name[:_OFFSET_DIGITS].isdigit()
+    ]
+
+
+# -- where the log ends, after a clean stop -------------------------------------------------------
+
+
+def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> bool:
+    """Whether the log does; sets the log end offset."""
+    active.is_corruption_logged = True  # what is found here, recovery deals with
+    try:
+        loaded.log_end_offset = _end_offset(active, may_have_gaps)
+    except CorruptLogError as fault:
+        _LOG.error("%s: not what a clean stop leaves, recovering the segment", fault)
+        return False
+    finally:
+        active.is_corruption_logged = False
+    return True
+
+
+def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
+    """The offset after the last batch, by the index and the headers behind its last entry.
+
+    Raises CorruptLogError if the file does not end with a whole batch, or if offsets are missing on
+    the way that may not.
+    """
+    relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
+    expected = segment.base_offset + relative if relative >= 0 else -1
+    try:
+        return _end_offset_from(segment, position, expected, may_have_gaps)
+    except NoBatchError as fault:
+        if relative < 0 or fault.position > position:
+            raise segment.corrupt(fault) from fault
+        segment.rebuild_indexes(str(fault))
+    try:
+        position = segment.index.lookup(MAX_RELATIVE_OFFSET)[1]
+        return _end_offset_from(segment, position, -1, may_have_gaps)
+    except NoBatchError as fault:
+        raise segment.corrupt(fault) from fault
+
+
+def _end_offset_from(
+    segment: Segment, position: int, expected_last_offset: int, may_have_gaps: bool
+) -> int:
+    """`_end_offset`, from the batch at `position` on: the index says where that one ends."""
+    end_offset = segment.base_offset
+    if expected_last_offset >= 0 and position >= segment.size:
+        raise NoBatchError(position, f"the file has {segment.size} bytes")
+    for at, header in walk_headers(segment.file, position, segment.size):
+        is_gap = header.base_offset > end_offset and (at > position or not position)
+        if header.base_offset < end_offset or (is_gap and not may_have_gaps):
+            raise NoBatchError(at, f"offset {header.base_offset} after {end_offset - 1}")
+        end_offset = header.next_offset
+        if at == position and 0 <= expected_last_offset != end_offset - 1:
+            raise NoBatchError(at, f"a batch ends at {end_offset - 1}, indexed otherwise")
+    return end_offset

@@ -1,0 +1,92 @@
+"""Finding by time: the first record that is not older, and the latest record of a log.
+
+The only place in this room that opens batches: a batch header knows the largest timestamp inside,
+ListOffsets wants the record.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from minikafka.records.batch import BatchHeader, has_valid_crc
+from minikafka.records.errors import CorruptRecordError
+from minikafka.records.record import decode_records
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.indexes import TimeEntry
+from minikafka.server.log.segment import Segment, has_time
+from minikafka.server.log.segment_files import LOG_SUFFIX
+
+
+class RecordPosition(NamedTuple):
+    """A record found by time; `leader_epoch` is that of its batch, -1 if unknown."""
+
+    offset: int
+    timestamp: int
+    leader_epoch: int
+
+
+def first_at_or_after(
+    segments: Sequence[Segment], timestamp: int, start_offset: int
+) -> RecordPosition | None:
+    """The first record from `start_offset` on whose timestamp is at least `timestamp` (ms)."""
+    for segment in segments:
+        segment.load_timestamps()
+        if segment.largest.timestamp >= timestamp:
+            found = _search(segment, timestamp, start_offset)
+            if found is not None:
+                return found
+    return None
+
+
+def latest(segments: Sequence[Segment]) -> RecordPosition | None:
+    """The first record that has the largest timestamp of the whole log."""
+    newest: Segment | None = None
+    for segment in segments:
+        segment.load_timestamps()
+        if newest is None or segment.largest.timestamp > newest.largest.timestamp:
+            newest = segment
+    if newest is None or newest.largest.timestamp < 0:
+        return None
+    timestamp, last_offset = newest.largest
+    for at, header in newest.headers(newest.find(last_offset)[0]):
+        if header.max_timestamp == timestamp:
+            return _search_batch(newest, at, header, timestamp, 0)
+    return None
+
+
+def _search(segment: Segment, timestamp: int, start_offset: int) -> RecordPosition | None:
+    known, relative = segment.time_index.lookup(timestamp)
+    entry = TimeEntry(known, segment.base_offset + relative)
+    if (known, relative) != (-1, 0) and not has_time(segment, entry):
+        segment.rebuild_indexes(f"no batch of time {known} at offset {entry.offset}")
+        relative = segment.time_index.lookup(timestamp)[1]
+    from_offset = segment.base_offset + relative
+    relative_start = max(from_offset, start_offset) - segment.base_offset
+    _, position = segment.index.lookup(relative_start)
+    for at, header in segment.headers(position):
+        if header.max_timestamp >= timestamp and header.last_offset >= start_offset:
+            found = _search_batch(segment, at, header, timestamp, start_offset)
+            if found is not None:
+                return found
+    return None
+
+
+def _search_batch(
+    segment: Segment, position: int, header: BatchHeader, timestamp: int, start_offset: int
+) -> RecordPosition | None:
+    batch = segment.file.pread(header.size_bytes, position)
+    if not has_valid_crc(batch):
+        reason = f"the CRC of the batch at offset {header.base_offset}"
+        raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
+    try:
+        records = decode_records(batch)
+    except CorruptRecordError:
+        if not header.codec:
+            raise
+        # Its producer has compressed garbage, which nobody looked at (ADR 4): the batch stands for
+        # its records, or no time of this log could be found any more.
+        offset = max(header.base_offset, start_offset)
+        return RecordPosition(offset, header.max_timestamp, header.partition_leader_epoch)
+    for record in records:
+        if record.timestamp >= timestamp and record.offset >= start_offset:
+            return RecordPosition(record.offset, record.timestamp, header.partition_leader_epoch)
+    return None

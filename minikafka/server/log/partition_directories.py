@@ -1,0 +1,88 @@
+"""The folders in a log directory: one for each partition, and those that are out of use.
+
+<topic>-<partition>                     the log of a partition
+<topic>-<partition>.<32 hex>-delete     deleted, removed after file.delete.delay.ms
+<topic>-<partition>.<32 hex>-stray      not in the metadata; kept for a human to look at
+<topic>-<partition>.<32 hex>-future     being moved here from another log directory
+"""
+
+import logging
+from typing import NamedTuple
+from uuid import UUID
+
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.checkpoints import PARTITION_METADATA, decode_partition_metadata
+from minikafka.server.log.errors import LogDirectoryError
+
+_LOG = logging.getLogger("minikafka.log")
+
+METADATA_TOPIC = "__cluster_metadata"
+
+DELETE_SUFFIX = "-delete"
+STRAY_SUFFIX = "-stray"
+FUTURE_SUFFIX = "-future"
+_NAME_LENGTH_MAX = 255
+
+
+class FoundPartition(NamedTuple):
+    """A partition directory as it was found; `topic_id` is None without partition.metadata."""
+
+    topic: str
+    partition: int
+    path: str
+    topic_id: UUID | None
+
+
+def name_out_of_use(topic: str, partition: int, unique: UUID, suffix: str) -> str:
+    """What the folder of a partition is renamed to; a long topic name is cut to fit."""
+    tail = f"-{partition}.{unique.hex}{suffix}"
+    return f"{topic[: _NAME_LENGTH_MAX - len(tail)]}{tail}"
+
+
+def renamed_partition(path: str) -> tuple[str, int]:
+    """Whose log a folder was before it was renamed; of a long topic name what is left."""
+    topic, _, partition = path.rpartition("/")[2].rpartition(".")[0].rpartition("-")
+    return topic, int(partition) if partition.isdigit() else -1
+
+
+def scan_partitions(
+    disk: Disk, log_directory: str, *, was_clean: bool
+) -> tuple[list[FoundPartition], list[str], list[str]]:
+    """(partitions by name, paths of those that are to be deleted, and of those that were being
+    moved here); see `LogDirectory.scan`.
+    """
+    found, deleted, future = [], [], []
+    for status in disk.scan(log_directory):
+        if not status.is_directory:
+            continue
+        name, path = status.name, f"{log_directory}/{status.name}"
+        if name.endswith(DELETE_SUFFIX) and "." in name:
+            deleted.append(path)
+            continue
+        if name.endswith(FUTURE_SUFFIX) and "." in name:
+            future.append(path)
+            continue
+        if name.endswith(STRAY_SUFFIX) and "." in name:
+            _LOG.warning("%s: left alone", path)
+            continue
+        topic, dash, partition = name.rpartition("-")
+        if not topic or not dash or not partition.isdigit():
+            raise LogDirectoryError(path, "no partition's directory; move it elsewhere")
+        if topic != METADATA_TOPIC:
+            topic_id = _topic_id(disk, path, was_clean=was_clean)
+            found.append(FoundPartition(topic, int(partition), path, topic_id))
+    return found, deleted, future
+
+
+def _topic_id(disk: Disk, path: str, *, was_clean: bool) -> UUID | None:
+    file = f"{path}/{PARTITION_METADATA}"
+    try:
+        return decode_partition_metadata(disk.read_bytes(file))
+    except FileNotFoundError:
+        return None
+    except ValueError as fault:
+        if was_clean:
+            raise LogDirectoryError(file, str(fault)) from fault
+        # The first flush of a log makes this file durable, too: nothing here was ever flushed.
+        _LOG.warning("%s: %s, as a loss of power leaves it", file, fault)
+        return None

@@ -1,0 +1,94 @@
+"""Producer state from the batches of the log: what no snapshot has.
+
+A snapshot has only the last batch of each producer, and knows nothing of what came after it.
+"""
+
+import logging
+from bisect import bisect_left
+from collections.abc import Sequence
+
+from minikafka.records.batch import CONTROL_BIT
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.log.markers import read_marker
+from minikafka.server.log.producers.entry import CachedBatch, ProducerState
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.segment import Segment
+from minikafka.server.log.segments import index_of_segment
+
+_LOG = logging.getLogger("minikafka.log")
+
+_INDEX_ENTRIES_BACK = 64
+"""How far back earlier batches are looked for: as many large ones, or 256 KiB of small ones."""
+
+
+def rebuild_producers(
+    segments: Sequence[Segment],
+    producers: ProducerStates,
+    snapshots: ProducerSnapshots,
+    *,
+    log_start_offset: int,
+    end_offset: int,
+    wall_ms: int,
+) -> None:
+    """Set `producers` to what they were before `end_offset`: newest snapshot, then the headers
+    behind it.
+
+    What cannot be read is passed over with an error line: whoever reads it is told as well.
+    """
+    found = snapshots.load(producers, end_offset, wall_ms)
+    start = log_start_offset if found is None else max(found, log_start_offset)
+    for segment in segments[max(0, index_of_segment(segments, start)) :]:
+        if start >= end_offset or segment.base_offset >= end_offset:
+            break
+        if segment.size:
+            try:
+                _replay(segment, producers, start, end_offset)
+            except CorruptLogError as fault:
+                _LOG.error("producer state passes over a part of the log: %s", fault)
+
+
+def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> None:
+    for position, header in segment.headers(segment.find(start)[0]):
+        if header.base_offset >= end_offset:
+            return
+        if header.producer_id >= 0 and header.last_offset >= start:
+            is_control = header.attributes & CONTROL_BIT
+            batch = segment.file.pread(header.size_bytes, position) if is_control else b""
+            producers.update(header, header.base_offset, read_marker(header, batch))
+
+
+def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:
+    """What a producer sent in its epoch before the first batch that is known of it, oldest first.
+
+    When a whole cluster stops, batches that nobody could replicate any more are in the log and
+    unanswered: their producer sends all of them again, and all but the last would be out of
+    sequence. Empty when they lie too far back, or cannot be read.
+    """
+    if not producer.batches:
+        return []
+    end_offset = producer.batches[0].first_offset
+    at = index_of_segment(segments, end_offset - 1)
+    found = ProducerStates(0)
+    try:
+        for segment in segments[max(0, at - 1) : at + 1]:  # a roll may lie between them
+            for _, header in segment.headers(_search_position(segment, end_offset)):
+                if header.base_offset >= end_offset:
+                    break
+                if (header.producer_id, header.producer_epoch) == (
+                    producer.producer_id,
+                    producer.epoch,
+                ):
+                    found.update(header, header.base_offset)
+    except CorruptLogError as fault:
+        _LOG.error("a producer's earlier batches are not found: %s", fault)
+        return []
+    known = found.entries.get(producer.producer_id)
+    return [] if known is None else known.batches
+
+
+def _search_position(segment: Segment, end_offset: int) -> int:
+    """Position of the batch from which on this segment is looked through."""
+    index = segment.index
+    nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
+    return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0

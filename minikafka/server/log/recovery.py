@@ -1,0 +1,266 @@
+"""Recovery of a log after a crash: its end is cut where it is torn, and what is derived made anew.
+
+Every batch from the segment of the recovery point on is read and its CRC checked. The log is cut at
+the first that is torn or damaged, later segments go, and indexes, producer state and leader epochs
+are made anew from what remains. What lies below the recovery point was flushed and is believed.
+What is cut stays beside the log (`damage.cut_files`).
+"""
+
+import logging
+
+from minikafka.records.batch import BatchHeader
+from minikafka.runtime.disk import Disk
+from minikafka.server.log.batches import NoBatchError, scan_batches
+from minikafka.server.log.damage.cut_files import CutBytes, CutFiles, examine_cut
+from minikafka.server.log.errors import CorruptLogError, is_shortage
+from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
+from minikafka.server.log.markers import read_marker
+from minikafka.server.log.producers.recovery import rebuild_producers
+from minikafka.server.log.producers.snapshots import ProducerSnapshots
+from minikafka.server.log.producers.state import ProducerStates
+from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segment_files import LOG_SUFFIX
+
+_LOG = logging.getLogger("minikafka.log")
+
+_LAST_OFFSET_LIMIT = 2**63
+
+
+class LoadedLog:
+    """What was found in the files of a log, and made anew where need be: see `log_loader.load`."""
+
+    def __init__(
+        self,
+        segments: list[Segment],
+        leader_epochs: LeaderEpochs,
+        producers: ProducerStates,
+        snapshots: ProducerSnapshots,
+        log_end_offset: int,
+    ) -> None:
+        self.segments = segments
+        self.leader_epochs = leader_epochs
+        self.producers = producers
+        self.snapshots = snapshots
+        self.log_end_offset = log_end_offset
+
+
+def recover(
+    disk: Disk,
+    directory: str,
+    loaded: LoadedLog,
+    *,
+    first: int,
+    log_start_offset: int,
+    index_interval_bytes: int,
+    may_have_gaps: bool,
+    keep_below: int,
+    wall_ms: int,
+) -> None:
+    """Read the segments from the one of index `first` on; cut the log at the first fault.
+
+    CorruptLogError instead of a cut before the offset `keep_below`.
+    """
+    cut_files = CutFiles(disk, directory, wall_ms)
+    segments, snapshots = loaded.segments, loaded.snapshots
+    base = segments[first].base_offset
+    # Snapshots beyond the first segment to be read may know producers of what is about to be cut.
+    snapshots.delete_above(base)
+    end = base
+    known_epoch = loaded.leader_epochs.latest
+    loaded.leader_epochs.truncate_from_end(base)
+    rebuild_producers(
+        segments,
+        loaded.producers,
+        snapshots,
+        log_start_offset=log_start_offset,
+        end_offset=base,
+        wall_ms=wall_ms,
+    )
+    recovery = SegmentRecovery(loaded, index_interval_bytes, may_have_gaps, known_epoch)
+    for at in range(first, len(segments)):
+        segment = segments[at]
+        if at > first:
+            if segment.base_offset != end and not may_have_gaps:
+                reason = f"the log ends at {end}, and nothing leads to {segment.base_offset}"
+                if end < keep_below:
+                    raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
+                _drop_from(cut_files, segments, at, reason)
+                break
+            snapshots.write(segment.base_offset, loaded.producers)
+        next_base, following = _LAST_OFFSET_LIMIT, None
+        if at + 1 < len(segments):
+            next_base, following = segments[at + 1].base_offset, _first_batch(segments[at + 1])
+        end, fault = recovery.run(segment, max(end, segment.base_offset), next_base, following)
+        if fault is not None:
+            cut = examine_cut(segment.file, segment.size, segment.base_offset)
+            # A file that merely ends early may be a copy, taken while it was written.
+            if end < keep_below and not (cut.is_torn and segment is segments[-1]):
+                raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
+            _drop_from(cut_files, segments, at + 1, "the log was cut before it")
+            _cut_segment(cut_files, segment, end, fault, cut)
+            break
+    loaded.log_end_offset = end
+
+
+def _first_batch(segment: Segment) -> BatchHeader | None:
+    """The header that the segment begins with, if it is one of its own and its CRC fits."""
+    try:
+        path = segment.files.path(LOG_SUFFIX)
+        for _, header, _ in scan_batches(segment.file, path, segment.size):
+            return header if header.base_offset >= segment.base_offset else None
+    except NoBatchError:
+        return None  # it is cut when its turn comes
+    return None
+
+
+def _cut_segment(
+    cut_files: CutFiles, segment: Segment, end_offset: int, fault: str, cut: CutBytes
+) -> None:
+    """Cut the `.log` behind its good batches. A full disk does not keep a log from opening."""
+    file, kept = segment.file, "only zeros"
+    if cut.end > segment.size:
+        try:
+            kept = f"{cut}, kept in {cut_files.keep_bytes(file, segment.size, cut.end, end_offset)}"
+        except OSError as error:
+            if not is_shortage(error):
+                raise
+            kept = f"{cut}, not kept: {error.strerror}"
+    _LOG.warning(
+        "%s: cut at offset %d, %d bytes dropped from byte %d on: %s; they hold %s",
+        segment.files.path(LOG_SUFFIX),
+        end_offset,
+        file.size - segment.size,
+        segment.size,
+        fault,
+        kept,
+    )
+    segment.truncate_file()
+
+
+def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
+    """Take out the segments from index `at` on, the last one first: a crash must not leave a hole.
+
+    They are gone for good before the segment in front of them is cut or written on.
+    """
+    dropped = segments[at:]
+    for segment in reversed(dropped):
+        path, kept = segment.files.path(LOG_SUFFIX), "nothing"
+        cut = examine_cut(segment.file, 0, segment.base_offset)
+        segment.close()
+        if cut.end:
+            kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
+        _LOG.warning("%s: deleted, %s; it holds %s", path, reason, kept)
+        segment.files.remove()
+    del segments[at:]
+    if dropped:
+        cut_files.flush()
+
+
+class SegmentRecovery:
+    """Reads segments batch by batch and makes anew what is derived from them.
+
+    Base offset and leader epoch lie outside of the CRC: what contradicts the rest is damage. So is
+    what an earlier leader wrote and a truncation had removed: it comes back where power is lost
+    before the truncation has reached the disk. A batch is accepted only when the next one agrees
+    with it, for of two that contradict each other the first may be the wrong one.
+    """
+
+    def __init__(
+        self, loaded: LoadedLog, index_interval_bytes: int, may_have_gaps: bool, known_epoch: int
+    ) -> None:
+        self._loaded = loaded
+        # The newest leader epoch in the checkpoint, if there is one.
+        self._known_epoch = known_epoch
+        self._index_interval_bytes = index_interval_bytes
+        self._may_have_gaps = may_have_gaps
+        self._end_offset = 0
+        self._epoch = NO_EPOCH
+
+    def run(
+        self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
+    ) -> tuple[int, str | None]:
+        """(end offset, fault or None); `segment.size` is then that of its good batches.
+
+        `next_base` is where the segment must have ended, `following` the batch that lies there.
+        """
+        size = segment.size
+        segment.preexisting_bytes = 0  # what is read here is verified
+        segment.reset_indexes()
+        segment.transaction_index.replace([])
+        segment.size = 0
+        self._end_offset = end_offset
+        previous: tuple[BatchHeader, memoryview] | None = None
+        fault = None
+        try:
+            for position, header, batch in scan_batches(
+                segment.file, segment.files.path(LOG_SUFFIX), size
+            ):
+                if previous is not None:
+                    if self._contradict(previous[0], header):
+                        previous = None
+                        raise NoBatchError(position, "two batches that contradict each other")
+                    self._accept(segment, *previous)
+                    previous = None
+                self._require_in_order(segment, position, header, next_base)
+                previous = header, batch
+        except NoBatchError as found:
+            fault = found.reason
+        if previous is not None:
+            if fault is None and following is not None and self._contradict(previous[0], following):
+                return self._end_offset, "the next segment contradicts the last batch"
+            if following is None:
+                self._warn_of_unconfirmed_epoch(segment, previous[0])
+            self._accept(segment, *previous)
+        return self._end_offset, fault
+
+    def _warn_of_unconfirmed_epoch(self, segment: Segment, last: BatchHeader) -> None:
+        """Nothing confirms the last batch's leader epoch but the checkpoint, which may be older
+        where power was lost: the batch stays, as in Apache Kafka, but the log says so."""
+        epoch = last.partition_leader_epoch
+        if 0 <= self._known_epoch < epoch and self._epoch < epoch:
+            _LOG.warning(
+                "%s: only the last batch, at offset %d, is of leader epoch %d",
+                segment.files.path(LOG_SUFFIX),
+                last.base_offset,
+                epoch,
+            )
+
+    def _contradict(self, header: BatchHeader, following: BatchHeader) -> bool:
+        """Whether a batch leaves offsets out or begins an epoch, and the next one goes back."""
+        leaves_gap = header.base_offset > self._end_offset
+        begins_epoch = header.partition_leader_epoch > self._epoch
+        return (leaves_gap and following.base_offset < header.next_offset) or (
+            begins_epoch and following.partition_leader_epoch < header.partition_leader_epoch
+        )
+
+    def _require_in_order(
+        self, segment: Segment, position: int, header: BatchHeader, next_base: int
+    ) -> None:
+        expected = self._end_offset
+        offset = header.base_offset
+        last_offset = offset + header.last_offset_delta
+        if (
+            offset < expected
+            or (offset > expected and not self._may_have_gaps)
+            or last_offset - segment.base_offset > MAX_RELATIVE_OFFSET
+            or last_offset >= next_base
+        ):
+            raise NoBatchError(position, f"offset {offset} where {expected} is the next")
+        epoch = header.partition_leader_epoch
+        if epoch < self._epoch:
+            raise NoBatchError(position, f"leader epoch {epoch} after {self._epoch}")
+
+    def _accept(self, segment: Segment, header: BatchHeader, batch: memoryview) -> None:
+        self._end_offset = header.next_offset
+        self._epoch = header.partition_leader_epoch
+        epochs, producers = self._loaded.leader_epochs, self._loaded.producers
+        if self._epoch > epochs.latest:
+            epochs.assign(self._epoch, header.base_offset)
+        segment.batch_appended(
+            self._end_offset - 1, header.max_timestamp, len(batch), self._index_interval_bytes
+        )
+        if header.producer_id < 0:
+            return
+        completed = producers.update(header, header.base_offset, read_marker(header, batch))
+        if completed is not None and completed.aborted:
+            segment.transaction_index.append(producers.transactions.aborted_entry(completed))

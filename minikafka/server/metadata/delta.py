@@ -1,0 +1,103 @@
+"""What a number of records have changed in an image, so that a broker looks at nothing else."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from minikafka.server.metadata import record_types as types
+from minikafka.server.metadata.image import TOPIC_RESOURCE
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.server.metadata.image import ConfigResource, MetadataImage, TopicImage
+
+
+class MetadataDelta:
+    """Collected while records are replayed, and read together with the image that results.
+
+    A topic that was created and deleted since is in neither set. One that was deleted and created
+    again is in both, with its old image in `deleted_topics`. `changed_partitions` has partitions
+    that exist now, those of new topics included.
+    """
+
+    __slots__ = (
+        "changed_brokers",
+        "changed_configs",
+        "changed_partitions",
+        "created_topics",
+        "deleted_topics",
+        "features_changed",
+        "security_changed",
+    )
+
+    def __init__(self) -> None:
+        self.changed_partitions: set[tuple[str, int]] = set()
+        self.created_topics: set[str] = set()
+        self.deleted_topics: dict[str, TopicImage] = {}
+        self.changed_configs: set[ConfigResource] = set()
+        self.changed_brokers: set[int] = set()
+        self.features_changed = False
+        self.security_changed = False
+        """ACLs, SCRAM credentials, delegation tokens or client quotas."""
+
+    def __bool__(self) -> bool:
+        """Whether anything has changed; no-op records change nothing."""
+        return any(getattr(self, name) for name in self.__slots__)
+
+    def track(self, image: MetadataImage, record: Any) -> None:
+        """Add what `record` changes; to be called before it is replayed into `image`."""
+        kind = record.api_key
+        if kind == types.PARTITION or kind == types.PARTITION_CHANGE:
+            name = image.topics_by_id[record.topic_id].name
+            self.changed_partitions.add((name, record.partition_id))
+        elif kind == types.TOPIC:
+            self.created_topics.add(record.name)
+        elif kind == types.REMOVE_TOPIC:
+            self._topic_removed(image, record.topic_id)
+        elif kind == types.CONFIG:
+            self.changed_configs.add((record.resource_type, record.resource_name))
+        elif kind in _BROKER_ID:
+            self.changed_brokers.add(getattr(record, _BROKER_ID[kind]))
+        elif kind == types.FEATURE_LEVEL:
+            self.features_changed = True
+        elif kind == types.CLEAR_ELR:
+            self._elr_cleared(image, record.topic_name)
+        elif kind in _SECURITY:
+            self.security_changed = True
+
+    def _topic_removed(self, image: MetadataImage, topic_id: UUID) -> None:
+        topic = image.topics_by_id[topic_id]
+        name = topic.name
+        self.changed_partitions.difference_update((name, index) for index in topic.partitions)
+        self.changed_configs.discard((TOPIC_RESOURCE, name))
+        if name in self.created_topics:
+            self.created_topics.remove(name)
+        else:
+            self.deleted_topics[name] = topic
+
+    def _elr_cleared(self, image: MetadataImage, topic_name: str) -> None:
+        for topic in [image.topics[topic_name]] if topic_name else image.topics.values():
+            for index, partition in topic.partitions.items():
+                if partition.elr or partition.last_known_elr:
+                    self.changed_partitions.add((topic.name, index))
+
+
+_BROKER_ID = {
+    types.REGISTER_BROKER: "broker_id",
+    types.UNREGISTER_BROKER: "broker_id",
+    types.BROKER_REGISTRATION_CHANGE: "broker_id",
+    types.FENCE_BROKER: "id",
+    types.UNFENCE_BROKER: "id",
+}
+_SECURITY = frozenset(
+    {
+        types.CLIENT_QUOTA,
+        types.ACCESS_CONTROL_ENTRY,
+        types.REMOVE_ACCESS_CONTROL_ENTRY,
+        types.USER_SCRAM_CREDENTIAL,
+        types.REMOVE_USER_SCRAM_CREDENTIAL,
+        types.DELEGATION_TOKEN,
+        types.REMOVE_DELEGATION_TOKEN,
+    }
+)

@@ -1,0 +1,132 @@
+"""The metadata image: the state of the cluster after replaying `__cluster_metadata`.
+
+A process with a controller has two of them. The active controller's own has every *appended*
+record, because a decision must take former ones into account; the broker's has the *committed*
+ones, and is what clients see.
+
+A `PartitionImage` is immutable: a record replaces it, so an old one can be compared with the new.
+All else in an image is changed in place.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.metadata.acl_image import AclImage
+from minikafka.server.metadata.broker_image import BrokerImage as BrokerImage
+from minikafka.server.metadata.broker_image import ControllerImage as ControllerImage
+from minikafka.server.metadata.broker_image import Endpoint as Endpoint
+from minikafka.server.metadata.topic_image import NO_LEADER as NO_LEADER
+from minikafka.server.metadata.topic_image import PartitionImage as PartitionImage
+from minikafka.server.metadata.topic_image import TopicImage as TopicImage
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from uuid import UUID
+
+    from minikafka.protocol.records.metadata.delegation_token_record import DelegationTokenRecord
+    from minikafka.protocol.records.metadata.user_scram_credential_record import (
+        UserScramCredentialRecord,
+    )
+
+# Resource types of ConfigRecord and of the config APIs (ConfigResource.Type).
+TOPIC_RESOURCE = 2
+BROKER_RESOURCE = 4
+BROKER_LOGGER_RESOURCE = 8
+CLIENT_METRICS_RESOURCE = 16
+GROUP_RESOURCE = 32
+
+ConfigResource = tuple[int, str]
+"""(resource type, name); a broker resource named "" is the default of all brokers."""
+
+QuotaEntity = tuple[tuple[str, str | None], ...]
+"""((entity type, name or None for the default), …) sorted by entity type."""
+
+
+class MetadataImage:
+    """The state after the record at `offset`, which the leader of `epoch` appended at `wall_ms`.
+
+    Only `MetadataLoader` changes it. `features` has finalized levels, kraft.version included; a
+    feature at level 0 is absent.
+    """
+
+    __slots__ = (
+        "acls",
+        "brokers",
+        "client_quotas",
+        "configs",
+        "controllers",
+        "delegation_tokens",
+        "epoch",
+        "features",
+        "next_producer_id",
+        "offset",
+        "scram_credentials",
+        "topics",
+        "topics_by_id",
+        "wall_ms",
+    )
+
+    def __init__(self) -> None:
+        self.topics: dict[str, TopicImage] = {}
+        self.topics_by_id: dict[UUID, TopicImage] = {}
+        self.brokers: dict[int, BrokerImage] = {}
+        self.controllers: dict[int, ControllerImage] = {}
+        self.configs: dict[ConfigResource, dict[str, str]] = {}
+        self.features: dict[str, int] = {}
+        self.client_quotas: dict[QuotaEntity, dict[str, float]] = {}
+        self.next_producer_id = 0
+        self.acls = AclImage()
+        self.scram_credentials: dict[tuple[str, int], UserScramCredentialRecord] = {}
+        self.delegation_tokens: dict[str, DelegationTokenRecord] = {}
+        self.offset = -1
+        self.epoch = 0
+        self.wall_ms = -1
+
+    def copy(self) -> MetadataImage:
+        """An equal image that can be changed independently."""
+        made = MetadataImage()
+        for name in self.__slots__:
+            value = getattr(self, name)
+            setattr(made, name, value.copy() if isinstance(value, dict) else value)
+        made.topics = {name: topic.copy() for name, topic in self.topics.items()}
+        made.topics_by_id = {topic.topic_id: topic for topic in made.topics.values()}
+        made.brokers = {broker_id: broker.copy() for broker_id, broker in self.brokers.items()}
+        made.configs = {resource: values.copy() for resource, values in self.configs.items()}
+        made.client_quotas = {who: quotas.copy() for who, quotas in self.client_quotas.items()}
+        made.acls = self.acls.copy()
+        return made
+
+    def replace_with(self, other: MetadataImage) -> None:
+        """Take over the state of `other`, which must not be used afterwards."""
+        for name in self.__slots__:
+            setattr(self, name, getattr(other, name))
+
+    def config(self, resource_type: int, name: str) -> Mapping[str, str]:
+        """The dynamic configs of this resource."""
+        return self.configs.get((resource_type, name), {})
+
+    def topic_configs(self, topic: str) -> Mapping[str, str]:
+        return self.configs.get((TOPIC_RESOURCE, topic), {})
+
+    def group_configs(self, group_id: str) -> Mapping[str, str]:
+        return self.configs.get((GROUP_RESOURCE, group_id), {})
+
+    def broker_configs(self, broker_id: int) -> Mapping[str, str]:
+        """The dynamic configs of one broker, without the cluster-wide defaults."""
+        return self.configs.get((BROKER_RESOURCE, str(broker_id)), {})
+
+    @property
+    def cluster_configs(self) -> Mapping[str, str]:
+        """The cluster-wide defaults of all brokers."""
+        return self.configs.get((BROKER_RESOURCE, ""), {})
+
+    def partition(self, topic: str, partition: int) -> PartitionImage | None:
+        found = self.topics.get(topic)
+        return None if found is None else found.partitions.get(partition)
+
+    def partitions(self) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
+        """(topic, partition index, partition) of every partition."""
+        for topic in self.topics.values():
+            for index, partition in topic.partitions.items():
+                yield topic, index, partition

@@ -1,0 +1,108 @@
+"""The node's HTTP port: `/metrics`, `/livez` and `/readyz`, from before its start to its end.
+
+Requests arrive in the server's thread, which touches nothing of the node but its phase. While that
+may hold the node's event loop the thread answers alone; else it asks the loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Final
+
+from minikafka.runtime.http_server import HttpServer, Response, text_response
+from minikafka.server.metrics.exposition import CONTENT_TYPE, Exposition
+from minikafka.server.metrics.scrape import Scraper
+from minikafka.server.metrics.series.process import write_process
+from minikafka.server.metrics.status import Phase
+from minikafka.server.network.listeners import ListenError
+
+if TYPE_CHECKING:
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.http_server import Send
+    from minikafka.server.metrics.status import NodeStatus
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.metrics")
+
+_LOOP_TIMEOUT_S: Final = 10.0
+SCRAPES_MAX: Final = 4
+"""So many are made or being sent at once, each with its whole text in memory."""
+
+
+class MetricsEndpoint:
+    """Owns the port until `close`."""
+
+    def __init__(
+        self, settings: BrokerSettings, status: NodeStatus, disk: Disk, wall_clock: WallClock
+    ) -> None:
+        """Raises ListenError."""
+        self._settings = settings
+        self._status = status
+        self._started_s = wall_clock.now_ms() / 1000
+        self._scraper = Scraper(settings, status, disk)
+        self._scrape_count = 0
+        host, port = settings.minikafka_metrics_host, settings.minikafka_metrics_port
+        if host is None:
+            host = [*settings.broker_listeners(), *settings.listeners][0].host
+        try:
+            self._server = HttpServer(host, port, self._serve)
+        except OSError as error:
+            text = f"cannot listen on {host}:{port} (minikafka.metrics.port): {error}"
+            raise ListenError(text) from error
+        self.address = "METRICS", host, self._server.port
+        _LOG.info("/metrics, /livez and /readyz, without a login, on %s:%d", *self.address[1:])
+
+    def close(self) -> None:
+        """Safe a second time."""
+        self._server.close()
+
+    async def _serve(self, path: str, send: Send) -> None:
+        if path == "/metrics":
+            await self._send_metrics(send)
+        elif path in ("/livez", "/readyz"):
+            is_live, obstacle = await self._probe()
+            is_well = is_live if path == "/livez" else obstacle is None
+            status = HTTPStatus.OK if is_well else HTTPStatus.SERVICE_UNAVAILABLE
+            await send(text_response(status, obstacle or "ok"))
+        else:
+            await send(text_response(HTTPStatus.NOT_FOUND, "there are /metrics, /livez, /readyz"))
+
+    async def _send_metrics(self, send: Send) -> None:
+        if self._scrape_count >= SCRAPES_MAX:
+            await send(text_response(HTTPStatus.SERVICE_UNAVAILABLE, "too many scrapes at once"))
+            return
+        self._scrape_count += 1
+        try:
+            out, phase = Exposition(), self._status.phase
+            write_process(out, self._settings, phase, self._started_s)
+            if not phase.works_on_disk:
+                await self._server.in_node_loop(self._scraper.write(out))
+            await send(Response(HTTPStatus.OK, out.take_text(), CONTENT_TYPE))
+        finally:
+            self._scrape_count -= 1
+
+    async def _probe(self) -> tuple[bool, str | None]:
+        """Whether the node lives, and why it is not ready."""
+        if (phase := self._status.phase) is not Phase.RUNNING:
+            return True, phase.text
+        try:
+            async with asyncio.timeout(_LOOP_TIMEOUT_S):
+                return True, await self._server.in_node_loop(self._obstacle())
+        except TimeoutError:
+            return False, f"its event loop has not answered in {_LOOP_TIMEOUT_S:g} s"
+
+    async def _obstacle(self) -> str | None:
+        """Of a node that runs. One that loses the quorum stays ready: it serves what it leads, and
+        all nodes would be taken out of service together.
+        """
+        quorum = self._status.quorum
+        assert quorum is not None, "it has started"
+        if not quorum.has_caught_up():
+            return "waits for a leader of the quorum, and its metadata"
+        registered = quorum.image.brokers.get(self._settings.node_id)
+        if self._settings.is_broker and (registered is None or registered.fenced):
+            return "the controller has fenced it"
+        return None

@@ -1,0 +1,186 @@
+"""The ends and starts of logs that lag is measured against, and when each was first seen.
+
+A group's coordinator is seldom the leader of its partitions. So a scrape asks the other brokers
+with ListOffsets, on the inter-broker listener. What they do not tell in time is unknown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from array import array
+from bisect import bisect_right
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from minikafka.server.replication.loop_time import loop_time_ms
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from uuid import UUID
+
+    from minikafka.server.broker_services.node_services import BrokerServices
+
+_LOG = logging.getLogger("minikafka.metrics")
+
+_ANSWER_TIMEOUT_S: Final = 2.0
+"""Well below the 10 s after which Prometheus gives a scrape up."""
+_PARTITIONS_PER_REQUEST: Final = 200
+"""So many hold the other broker for a few milliseconds."""
+_MARKS_MAX: Final = 64
+_CONSUMER: Final = -1
+LATEST: Final = -1
+EARLIEST: Final = -2
+
+
+class OffsetHistory:
+    """Where scrapes have found the end (or start) of a log, each with the time of the first."""
+
+    __slots__ = ("_offsets", "_seen_ms", "is_current", "topic_id")
+
+    def __init__(self, topic_id: UUID) -> None:
+        self.topic_id = topic_id
+        self.is_current = False
+        """Whether the last offset is of this scrape."""
+        self._offsets = array("q")
+        self._seen_ms = array("q")
+
+    @property
+    def offset(self) -> int:
+        """Where it was found last."""
+        return self._offsets[-1]
+
+    def add(self, offset: int, now_ms: int) -> None:
+        """It is here now. Older marks grow sparse."""
+        offsets, seen_ms = self._offsets, self._seen_ms
+        self.is_current = True
+        if offsets and offset <= offsets[-1]:
+            first = bisect_right(offsets, offset - 1)  # below the last after an unclean election
+            offsets[first] = offset
+            del offsets[first + 1 :], seen_ms[first + 1 :]
+            return
+        if len(offsets) >= _MARKS_MAX:
+            del offsets[1 : _MARKS_MAX // 2 : 2], seen_ms[1 : _MARKS_MAX // 2 : 2]
+        offsets.append(offset)
+        seen_ms.append(now_ms)
+
+    def lag(self, offset: int) -> int:
+        """Never negative: a commit may be newer than the end that was asked for."""
+        return max(0, self.offset - offset)
+
+    def lag_ms(self, offset: int, now_ms: int) -> int:
+        """For how long the record at `offset` is known to have waited."""
+        first = bisect_right(self._offsets, offset)
+        return now_ms - self._seen_ms[first] if first < len(self._offsets) else 0
+
+
+class PartitionOffsets:
+    """Owns the histories of the partitions that this broker's groups have offsets in."""
+
+    def __init__(self, services: BrokerServices, timestamp: int) -> None:
+        """`timestamp` is LATEST for high watermarks, EARLIEST for log start offsets."""
+        self._services = services
+        self._timestamp = timestamp
+        self._histories: dict[tuple[str, int], OffsetHistory] = {}
+        self._unasked: dict[int, list[tuple[str, int]]] = {}
+        """By leader, until it has answered all or failed."""
+        self._answered = asyncio.Event()
+        self._deadline_s = 0.0
+        self._was_denied = False
+
+    def get(self, topic: str, index: int) -> OffsetHistory | None:
+        """None if this scrape has not found the offset."""
+        history = self._histories.get((topic, index))
+        return history if history is not None and history.is_current else None
+
+    def ask(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
+        """Begin to find the offsets of these partitions, and forget all others."""
+        services, before = self._services, self._histories
+        self._histories, self._unasked = {}, {}
+        histories, unasked = self._histories, self._unasked
+        for name, indexes in wanted.items():
+            for index in indexes:
+                yield
+                key, topic = (name, index), services.image.topics.get(name)
+                if topic is None or index not in topic.partitions:
+                    continue
+                history = before.get(key)
+                if history is None or history.topic_id != topic.topic_id:
+                    history = OffsetHistory(topic.topic_id)
+                histories[key], history.is_current = history, False
+                leader = topic.partitions[index].leader
+                if leader == services.node_id:
+                    self._read_own(name, index, history)
+                elif leader >= 0:
+                    unasked.setdefault(leader, []).append(key)
+        self._answered.clear()
+        self._deadline_s = services.loop.time() + _ANSWER_TIMEOUT_S
+        for leader in list(unasked):
+            self._ask_next(unasked, leader)
+            yield
+
+    def _read_own(self, topic: str, index: int, history: OffsetHistory) -> None:
+        own = self._services.replicas.find(topic, history.topic_id, index)
+        if own is not None:
+            offset = own.high_watermark if self._timestamp == LATEST else own.log.log_start_offset
+            history.add(offset, loop_time_ms())
+
+    async def answered(self) -> None:
+        """Wait for the other brokers, but not for long; later answers are ignored."""
+        if self._unasked:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(self._deadline_s):
+                    await self._answered.wait()
+        self._unasked = {}
+
+    def _ask_next(self, unasked: dict[int, list[tuple[str, int]]], leader: int) -> None:
+        topics: dict[str, list[ListOffsetsPartition]] = {}
+        for name, index in unasked[leader][-_PARTITIONS_PER_REQUEST:]:
+            wanted = ListOffsetsPartition(partition_index=index, timestamp=self._timestamp)
+            topics.setdefault(name, []).append(wanted)
+        del unasked[leader][-_PARTITIONS_PER_REQUEST:]
+        request = ListOffsetsRequest(
+            replica_id=_CONSUMER,
+            topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
+        )
+        self._services.channels.send(leader, request, partial(self._received, unasked, leader))
+
+    def _received(
+        self, unasked: dict[int, list[tuple[str, int]]], leader: int, response: object
+    ) -> None:
+        if unasked is not self._unasked:
+            return
+        if isinstance(response, ListOffsetsResponse):
+            self._take(response)
+            if unasked[leader]:
+                self._ask_next(unasked, leader)
+                return
+        del unasked[leader]
+        if not unasked:
+            self._answered.set()
+
+    def _take(self, response: ListOffsetsResponse) -> None:
+        now_ms = loop_time_ms()
+        for topic in response.topics:
+            for found in topic.partitions:
+                history = self._histories.get((topic.name, found.partition_index))
+                if history is not None and not found.error_code:
+                    history.add(found.offset, now_ms)
+                elif found.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                    self._warn_of_denial()
+
+    def _warn_of_denial(self) -> None:
+        if not self._was_denied:
+            _LOG.warning(
+                "the lag of groups is incomplete: this broker's principal on the inter-broker "
+                "listener must be in super.users, or have DESCRIBE on the topics"
+            )
+        self._was_denied = True

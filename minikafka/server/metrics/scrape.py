@@ -1,0 +1,91 @@
+"""One scrape, in the node's event loop: which series a node has, and giving way between them."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from minikafka.runtime.slices import in_slices
+from minikafka.server.metrics.partition_offsets import EARLIEST, LATEST, PartitionOffsets
+from minikafka.server.metrics.series.cluster import ClusterSeries
+from minikafka.server.metrics.series.groups import GroupSeries
+from minikafka.server.metrics.series.process import LoopLoad, write_connections, write_descriptors
+from minikafka.server.metrics.series.quorum import QuorumSeries
+from minikafka.server.metrics.series.replicas import write_directories, write_replicas
+from minikafka.server.metrics.series.requests import RequestTimes
+from minikafka.server.metrics.series.share_groups import find_shared, write_backlog
+from minikafka.server.metrics.series.traffic import BrokerTraffic
+from minikafka.server.metrics.status import Phase
+
+if TYPE_CHECKING:
+    from minikafka.runtime.disk import Disk
+    from minikafka.server.broker_services.node_services import BrokerServices
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.metrics.status import NodeStatus
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class Scraper:
+    """Owns what is remembered between scrapes. Each part is made when the node has its source."""
+
+    def __init__(self, settings: BrokerSettings, status: NodeStatus, disk: Disk) -> None:
+        self._settings = settings
+        self._status = status
+        self._disk = disk
+        self._one_at_a_time = asyncio.Lock()
+        self._load = LoopLoad()
+        self._quorum: QuorumSeries | None = None
+        self._cluster: ClusterSeries | None = None
+        self._broker: _BrokerScraper | None = None
+        self._requests: RequestTimes | None = None
+        status.watchers.append(self._follow)
+
+    def _follow(self, phase: Phase) -> None:
+        quorum, dispatcher = self._status.quorum, self._status.dispatcher
+        if quorum is not None and self._quorum is None:
+            self._quorum = QuorumSeries(quorum)
+            self._cluster = ClusterSeries(quorum, self._settings)
+        if quorum is not None and dispatcher is not None:
+            if phase is Phase.UNFENCING:
+                self._broker = _BrokerScraper(dispatcher.services)
+                quorum.on_publish(self._broker.traffic.publish)
+            elif phase is Phase.RUNNING:
+                self._requests = RequestTimes(dispatcher)
+
+    async def write(self, out: Exposition) -> None:
+        """All that the node can tell by now."""
+        async with self._one_at_a_time:
+            self._load.write(out)
+            await in_slices(write_descriptors(out))
+            await in_slices(write_connections(out, self._status.listeners))
+            write_directories(out, self._settings, self._disk)
+            if self._quorum is not None and self._cluster is not None:
+                self._quorum.write(out)
+                await in_slices(self._cluster.write(out))
+            if self._requests is not None:
+                await in_slices(self._requests.write(out))
+            if self._broker is not None:
+                await self._broker.write(out)
+
+
+class _BrokerScraper:
+    def __init__(self, services: BrokerServices) -> None:
+        self._services = services
+        self.traffic = BrokerTraffic(services.replicas)
+        self._groups = GroupSeries(services.groups)
+        self._starts = PartitionOffsets(services, EARLIEST)
+        self._ends = PartitionOffsets(services, LATEST)
+
+    async def write(self, out: Exposition) -> None:
+        await in_slices(write_replicas(out, self._services))
+        await in_slices(self.traffic.write(out))
+        await in_slices(self._groups.write_members(out))
+        consumed: dict[str, set[int]] = {}
+        await in_slices(find_shared(self._services, consumed))
+        await in_slices(self._starts.ask(consumed))  # only the backlog needs them
+        await in_slices(self._groups.find_consumed(consumed))
+        await in_slices(self._ends.ask(consumed))
+        await self._starts.answered()
+        await self._ends.answered()
+        await in_slices(self._groups.write_offsets(out, self._ends))
+        await in_slices(write_backlog(out, self._services, self._starts, self._ends))

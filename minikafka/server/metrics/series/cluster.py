@@ -1,0 +1,120 @@
+"""Series from the metadata, which every node has and only one may export: dashboards sum.
+
+A partition is told of by its leader. What has no leader (topics, the number of brokers, offline
+partitions) is left to the unfenced broker with the lowest id. The controllers' counts are the
+active one's, and 0 on the others.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from minikafka.server.metadata.image import NO_LEADER
+from minikafka.server.metrics.exposition import label
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class ClusterSeries:
+    """Follows the metadata, to count changes of ISRs and unclean elections."""
+
+    def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
+        self._quorum = quorum
+        self._settings = settings
+        self._before = {name: each.partitions.copy() for name, each in quorum.image.topics.items()}
+        self._isr_shrinks = self._isr_expands = self._unclean_elections = 0
+        quorum.on_publish(self._publish)
+
+    def _publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        for name in delta.deleted_topics:
+            self._before.pop(name, None)
+        for name, index in delta.changed_partitions:
+            partitions, now = self._before.setdefault(name, {}), image.partition(name, index)
+            if now is not None:
+                self._count_change(partitions.get(index, now), now)
+                partitions[index] = now
+
+    def _count_change(self, before: PartitionImage, now: PartitionImage) -> None:
+        if now.leader == before.leader == self._settings.node_id:
+            self._isr_shrinks += not set(before.isr) <= set(now.isr)
+            self._isr_expands += not set(now.isr) <= set(before.isr)
+        elif now.leader not in (before.leader, NO_LEADER) and now.leader_recovery_state:
+            self._unclean_elections += self._quorum.is_leader
+
+    def write(self, out: Exposition) -> Iterator[None]:
+        """Nothing of partitions while the node still replays what was before its start."""
+        image, node_id = self._quorum.image, self._settings.node_id
+        unfenced = [each.broker_id for each in image.brokers.values() if not each.fenced]
+        is_first = node_id == min(unfenced, default=None)
+        counts: Counter[str] = Counter()
+        if self._quorum.has_caught_up():
+            yield from self._write_partitions(out, counts, is_first)
+            if is_first:
+                out.gauge("kafka_brokers", "Brokers that are not fenced.").add(len(unfenced))
+        if self._settings.is_broker:
+            self._write_broker(out, image)
+        if self._settings.is_controller:
+            counts["brokers"], counts["fenced"] = len(unfenced), len(image.brokers) - len(unfenced)
+            self._write_controller(out, counts if self._quorum.is_leader else Counter())
+
+    def _write_partitions(
+        self, out: Exposition, counts: Counter[str], is_first: bool
+    ) -> Iterator[None]:
+        node_id, prefix = self._settings.node_id, "kafka_topic_partition_"
+        partitions = out.gauge("kafka_topic_partitions", "How many the topic has.")
+        leader = out.gauge(f"{prefix}leader", "A broker's id; -1 for none.")
+        replicas = out.gauge(f"{prefix}replicas", "How many are assigned.")
+        in_sync = out.gauge(f"{prefix}in_sync_replica", "The size of the ISR.")
+        preferred = out.gauge(f"{prefix}leader_is_preferred", "1 if the first replica leads.")
+        under = out.gauge(f"{prefix}under_replicated_partition", "1 if the ISR lacks a replica.")
+        for topic in list(self._quorum.image.topics.values()):
+            of_topic = label("topic", topic.name)
+            counts["topics"] += 1
+            counts["partitions"] += len(topic.partitions)
+            if is_first:
+                partitions.add(len(topic.partitions), of_topic)
+            for index in list(topic.partitions):
+                each = topic.partitions[index]
+                is_offline, is_preferred = each.leader == NO_LEADER, each.leader == each.replicas[0]
+                counts["offline"] += is_offline
+                counts["not preferred"] += not is_preferred
+                if each.leader == node_id or (is_offline and is_first):
+                    labels = f'{of_topic},partition="{index}"'
+                    leader.add(each.leader, labels)
+                    replicas.add(len(each.replicas), labels)
+                    in_sync.add(len(each.isr), labels)
+                    preferred.add(is_preferred, labels)
+                    under.add(is_offline or len(each.isr) < len(each.replicas), labels)
+                yield
+
+    def _write_broker(self, out: Exposition, image: MetadataImage) -> None:
+        prefix = "kafka_server_replicamanager_"
+        out.counter(f"{prefix}isrshrinks_total", "Where it leads.").add(self._isr_shrinks)
+        out.counter(f"{prefix}isrexpands_total", "Where it leads.").add(self._isr_expands)
+        own = image.brokers.get(self._settings.node_id)
+        if own is not None and not own.fenced and own.endpoints:
+            address = label("address", f"{own.endpoints[0].host}:{own.endpoints[0].port}")
+            family = out.gauge("kafka_broker_info", "This broker, and its first listener.")
+            family.add(1, f'id="{own.broker_id}",{address}')
+
+    def _write_controller(self, out: Exposition, counts: Counter[str]) -> None:
+        for name, meaning, value in (
+            ("activecontrollercount", "1 on the active controller.", self._quorum.is_leader),
+            ("activebrokercount", "Brokers that are not fenced.", counts["brokers"]),
+            ("fencedbrokercount", "Brokers that are registered and fenced.", counts["fenced"]),
+            ("globaltopiccount", "Topics.", counts["topics"]),
+            ("globalpartitioncount", "Partitions.", counts["partitions"]),
+            ("offlinepartitionscount", "Partitions without a leader.", counts["offline"]),
+            ("preferredreplicaimbalancecount", "Not led by the first.", counts["not preferred"]),
+        ):
+            out.gauge(f"kafka_controller_kafkacontroller_{name}", meaning).add(value)
+        name = "kafka_controller_controllerstats_uncleanleaderelections_total"
+        out.counter(name, "While it was the active controller.").add(self._unclean_elections)

@@ -1,0 +1,93 @@
+"""Series of the groups that this broker coordinates: members, committed offsets and lag.
+
+A group is told of whether it has members or not. Its lag in a partition is left out when the end
+is unknown, and then so are the sums of that topic: a part of a sum would look like progress.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.metrics.exposition import label
+from minikafka.server.replication.loop_time import loop_time_ms
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+    from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
+    from minikafka.server.coordinators.group.state import GroupsState
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.metrics.partition_offsets import PartitionOffsets
+
+    Committed = Mapping[int, OffsetCommitValue]
+
+
+class GroupSeries:
+    """Walks the shards that are loaded."""
+
+    def __init__(self, coordinators: CoordinatorRuntime[GroupCoordinatorShard]) -> None:
+        self._coordinators = coordinators
+
+    def _states(self) -> Iterator[GroupsState]:
+        return (each.shard.state for each in self._coordinators.contexts() if each.is_active)
+
+    def _offsets(self) -> Iterator[tuple[str, str, Committed]]:
+        """(group, topic, offsets by partition), each as it is when it is reached."""
+        for state in self._states():
+            for group_id in list(state.offsets):
+                topics = state.offsets.get(group_id, {})
+                for topic in list(topics):
+                    yield group_id, topic, dict(topics.get(topic, ()))
+
+    def write_members(self, out: Exposition) -> Iterator[None]:
+        """One sample for each group."""
+        members = out.gauge("kafka_consumergroup_members", "How many the group has.")
+        for state in self._states():
+            for group_id in [
+                *state.groups,
+                *(g for g in state.modern_groups if g not in state.groups),
+            ]:
+                group = state.modern_groups.get(group_id) or state.groups.get(group_id)
+                if group is not None:
+                    members.add(len(group.members), label("consumergroup", group_id))
+                yield
+
+    def find_consumed(self, consumed: dict[str, set[int]]) -> Iterator[None]:
+        """Add the partitions that have committed offsets, by topic."""
+        for _, topic, committed in self._offsets():
+            consumed.setdefault(topic, set()).update(committed)
+            yield
+
+    def write_offsets(self, out: Exposition, ends: PartitionOffsets) -> Iterator[None]:
+        """Offsets and lag by partition, and by topic."""
+        current = out.gauge("kafka_consumergroup_current_offset", "The committed offset.")
+        lag = out.gauge("kafka_consumergroup_lag", "From there to the high watermark.")
+        current_sum = out.gauge("kafka_consumergroup_current_offset_sum", "Over the partitions.")
+        lag_sum = out.gauge("kafka_consumergroup_lag_sum", "Over the partitions.")
+        uncommitted = out.gauge("kafka_consumergroup_uncommitted_offsets", "The same as lag_sum.")
+        lag_ms = out.gauge("kafka_consumer_lag_millis", "Since a scrape saw the oldest record due.")
+        for group_id, topic, committed in self._offsets():
+            of_topic = f"{label('consumergroup', group_id)},{label('topic', topic)}"
+            offset_total = lag_total = longest_ms = 0
+            has_offset, is_whole, now_ms = False, True, loop_time_ms()
+            for index, value in committed.items():
+                yield
+                if value.offset < 0:  # how some clients say that they have none
+                    continue
+                labels, has_offset = f'{of_topic},partition="{index}"', True
+                current.add(value.offset, labels)
+                offset_total += value.offset
+                if (end := ends.get(topic, index)) is None:
+                    is_whole = False
+                    continue
+                lag.add(behind := end.lag(value.offset), labels)
+                lag_total += behind
+                longest_ms = max(longest_ms, end.lag_ms(value.offset, now_ms))
+            if has_offset:
+                current_sum.add(offset_total, of_topic)
+            if has_offset and is_whole:
+                lag_sum.add(lag_total, of_topic)
+                uncommitted.add(lag_total, of_topic)
+                lag_ms.add(longest_ms, of_topic)

@@ -1,0 +1,82 @@
+"""Series of the process: its state, CPU, memory, descriptors and connections."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from minikafka import __version__
+from minikafka.runtime.clock import real_time_s
+from minikafka.runtime.process_usage import open_descriptors, process_usage, thread_cpu_s
+from minikafka.server.metrics.exposition import label
+from minikafka.server.metrics.recent import RecentGrowth
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.metrics.status import Phase
+    from minikafka.server.network.listeners import Listeners
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+def write_process(
+    out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
+) -> None:
+    """What any thread can tell at any time. `started_s` is since 1970."""
+    out.gauge("minikafka_node_info", "Which node this is.").add(
+        1, f'node_id="{settings.node_id}",version="{__version__}"'
+    )
+    if settings.is_broker:
+        meaning = "1 starting, 2 recovery, 3 running, 6 handing over, 7 shutting down."
+        out.gauge("kafka_server_kafkaserver_brokerstate", meaning).add(phase.broker_state)
+    usage = process_usage()
+    out.gauge("process_start_time_seconds", "Since 1970.").add(started_s)
+    out.counter("process_cpu_seconds_total", "User and system time.").add(usage.cpu_s)
+    out.gauge("process_max_fds", "The limit of open descriptors.").add(usage.max_descriptors)
+    if usage.resident_bytes is not None:
+        out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes)
+    for kind, count in (("read", usage.read_bytes), ("write", usage.written_bytes)):
+        if count is not None:
+            name = f"kafka_server_kafkaserver_linux_disk_{kind}_bytes"
+            out.gauge(name, "Since the start, behind the page cache.").add(count)
+
+
+def write_descriptors(out: Exposition) -> Iterator[None]:
+    """Left out if they cannot be listed, which itself takes one."""
+    count = 0
+    try:
+        for _ in open_descriptors():
+            count += 1
+            yield
+    except OSError:
+        return
+    out.gauge("process_open_fds", "Open descriptors.").add(count)
+
+
+def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
+    """By listener. The event loop is the one network processor."""
+    family = out.gauge("kafka_server_socket_server_metrics_connection_count", "Open connections.")
+    for server in servers:
+        counts = Counter(dict.fromkeys(server.configured, 0))
+        for connection in list(server.connections):
+            counts[connection.listener] += 1
+            yield
+        for name, count in counts.items():
+            family.add(count, f'{label("listener", name)},networkProcessor="0"')
+
+
+class LoopLoad:
+    """The share of time in which the event loop needs no CPU. Made and used in its thread."""
+
+    def __init__(self) -> None:
+        self._cpu_s = RecentGrowth(thread_cpu_s(), real_time_s())
+
+    def write(self, out: Exposition) -> None:
+        """Under the names of both of Kafka's thread pools."""
+        idle = max(0.0, 1 - self._cpu_s.rate(thread_cpu_s(), real_time_s()))
+        for name in (
+            "kafka_network_socketserver_networkprocessoravgidle_percent",
+            "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
+        ):
+            out.gauge(name, "The idle share of the event loop, 0 to 1.").add(idle)

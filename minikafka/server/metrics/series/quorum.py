@@ -1,0 +1,62 @@
+"""Series of this node's part in the metadata quorum, as a voter or an observer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.runtime.clock import real_time_s
+from minikafka.server.metrics.recent import RecentGrowth
+from minikafka.server.raft_core.states import FollowerState
+
+if TYPE_CHECKING:
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_runtime.manager import RaftManager
+
+
+class QuorumSeries:
+    """Remembers what rates and the average need."""
+
+    def __init__(self, quorum: RaftManager) -> None:
+        self._quorum = quorum
+        now_s = real_time_s()
+        self._records = RecentGrowth(quorum.log_end_offset, now_s)
+        self._commits = RecentGrowth(0, now_s)
+        self._commit_wait_s = RecentGrowth(0, now_s)
+
+    def write(self, out: Exposition) -> None:
+        """`raft-metrics` and `raft-channel-metrics` of Kafka."""
+        quorum, now_s = self._quorum, real_time_s()
+        node, traffic = quorum.node, quorum.traffic
+        rate = self._records.rate(quorum.log_end_offset, now_s)
+        commits, _ = self._commits.observe(traffic.commits, now_s)
+        wait_s, _ = self._commit_wait_s.observe(traffic.commit_wait_s, now_s)
+        vote = node.node_id if node.is_leader else node.state.election_state().voted_id
+        for name, meaning, value in (
+            ("current_leader", "-1 if none is known.", quorum.leader_id),
+            ("current_epoch", "The epoch of the quorum.", node.epoch),
+            ("current_vote", "-1 if it has not voted.", vote),
+            ("high_watermark", "Of the metadata log; -1 if unknown.", node.high_watermark),
+            ("log_end_offset", "Of the metadata log.", quorum.log_end_offset),
+            ("append_records_rate", "Per second, as the leader.", rate * node.is_leader),
+            ("fetch_records_rate", "Per second, from the leader.", rate * (not node.is_leader)),
+            ("commit_latency_avg", "In ms, as the leader.", commits and wait_s * 1000 / commits),
+        ):
+            out.gauge(f"kafka_server_raftmetrics_{name}", meaning).add(value)
+        out.gauge("kafka_server_raftmetrics_current_state", "Its role in the quorum.").add(
+            1, f'current_state="{_state_name(node)}"'
+        )
+        for name, meaning, value in (
+            ("request", "Sent to other nodes of the quorum.", traffic.requests),
+            ("outgoing_byte", "Of those requests.", traffic.request_bytes),
+            ("response", "Received for those requests.", traffic.responses),
+            ("incoming_byte", "Of those responses.", traffic.response_bytes),
+        ):
+            out.counter(f"kafka_server_raftchannelmetrics_{name}_total", meaning).add(value)
+
+
+def _state_name(node: RaftNode) -> str:
+    if isinstance(node.state, FollowerState):
+        is_voter = node.voters.is_voter(node.node_id, node.directory_id)
+        return "follower" if is_voter else "observer"
+    return type(node.state).__name__.removesuffix("State").lower()

@@ -1,0 +1,120 @@
+"""Series of how long Produce and Fetch take, from a sample of them.
+
+Timing a request costs microseconds. So only a few in a row are timed, through the
+dispatcher's interceptor, which is then taken out for a while: the others pay nothing (ADR 45).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from minikafka.protocol.apis import ApiKey
+from minikafka.runtime.clock import real_time_s
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from minikafka.server.dispatch.dispatcher import Dispatcher
+    from minikafka.server.dispatch.handlers import Api
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.network.exchange import Exchange
+    from minikafka.server.network.region_sender import Part
+
+_TIMED_IN_A_ROW: Final = 16
+_PAUSE_S: Final = 0.5
+_SAMPLES_MAX: Final = 1024
+_SAMPLE_AGE_MAX_S: Final = 300.0
+_QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
+"""Spelled as the JMX exporter does."""
+_PARTS: Final = (
+    ("local", "In the handler."),
+    ("remote", "Waiting for followers or for records."),
+    ("responsesend", "Handing the response to the connection."),
+    ("total", "From the decoded request until the connection has the response."),
+)
+
+
+class _Sample(NamedTuple):
+    """When it ended, and the seconds of each of `_PARTS`."""
+
+    ended_s: float
+    parts_s: tuple[float, float, float, float]
+
+
+class RequestTimes:
+    """Owns the recent samples, by Kafka's names for the kinds of requests."""
+
+    def __init__(self, dispatcher: Dispatcher) -> None:
+        self._dispatcher = dispatcher
+        self._other_interceptor = dispatcher.interceptor
+        self._samples: dict[str, deque[_Sample]] = {
+            kind: deque(maxlen=_SAMPLES_MAX)
+            for kind in ("Produce", "Fetch", "FetchConsumer", "FetchFollower")
+        }
+        self._resume()
+
+    def _resume(self) -> None:
+        self._left = _TIMED_IN_A_ROW
+        self._dispatcher.interceptor = self._intercept
+
+    def _intercept(self, api: Api, context: Any, request: Any) -> None:
+        dispatcher = self._dispatcher
+        handle = self._other_interceptor or dispatcher.handle
+        kinds = _kinds(api.key, request)
+        if not kinds:
+            handle(api, context, request)
+            return
+        self._left -= 1
+        if not self._left:
+            dispatcher.interceptor = self._other_interceptor
+            dispatcher.services.loop.call_later(_PAUSE_S, self._resume)
+        timed = _TimedExchange(context.exchange, [self._samples[kind] for kind in kinds])
+        context.exchange = timed
+        handle(api, context, request)
+        timed.handled_s = real_time_s()
+
+    def write(self, out: Exposition) -> Iterator[None]:
+        """Quantiles in ms over the last five minutes at most; 0 without a request."""
+        oldest_s = real_time_s() - _SAMPLE_AGE_MAX_S
+        for position, (part, meaning) in enumerate(_PARTS):
+            family = out.gauge(f"kafka_network_requestmetrics_{part}timems", meaning)
+            for kind, samples in self._samples.items():
+                times_s = sorted(s.parts_s[position] for s in samples if s.ended_s >= oldest_s)
+                for quantile in _QUANTILES:
+                    time_s = times_s[int(float(quantile) * len(times_s))] if times_s else 0
+                    family.add(round(time_s * 1000, 3), f'request="{kind}",quantile="{quantile}"')
+                yield
+
+
+def _kinds(key: ApiKey, request: Any) -> tuple[str, ...]:
+    if key == ApiKey.FETCH:
+        state = request.replica_state
+        is_follower = request.replica_id >= 0 or (state is not None and state.replica_id >= 0)
+        return "Fetch", "FetchFollower" if is_follower else "FetchConsumer"
+    return ("Produce",) if key == ApiKey.PRODUCE else ()
+
+
+class _TimedExchange:
+    """Stands in for an `Exchange`, and adds a sample when it is answered."""
+
+    def __init__(self, exchange: Exchange, samples: Sequence[deque[_Sample]]) -> None:
+        self._exchange = exchange
+        self._samples = samples
+        self._began_s = real_time_s()
+        self.handled_s: float | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._exchange, name)
+
+    def no_answer(self) -> None:
+        self.answer(())
+
+    def answer(self, parts: Sequence[Part]) -> None:
+        answered_s = real_time_s()
+        handled_s = self.handled_s or answered_s
+        self._exchange.answer(parts)
+        began_s, sent_s = self._began_s, real_time_s()
+        times = handled_s - began_s, answered_s - handled_s, sent_s - answered_s, sent_s - began_s
+        for samples in self._samples:
+            samples.append(_Sample(sent_s, times))

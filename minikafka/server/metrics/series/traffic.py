@@ -1,0 +1,69 @@
+"""Series of what is produced to and fetched from this broker, by topic and as a sum."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from minikafka.server.metrics.exposition import label
+from minikafka.server.replication.topic_traffic import TopicTraffic
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from uuid import UUID
+
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metrics.exposition import Exposition
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.replica_manager import ReplicaManager
+
+_COUNTERS: Final = (
+    ("bytes_in", "bytesin", "Appended as the leader."),
+    ("messages_in", "messagesin", "Records appended as the leader."),
+    ("bytes_out", "bytesout", "Sent to consumers."),
+    ("replication_bytes_out", "replicationbytesout", "Sent to followers."),
+    ("produce_requests", "totalproducerequests", "Once for each partition of a request."),
+    ("failed_produce_requests", "failedproducerequests", "Those refused unexpectedly."),
+    ("fetch_requests", "totalfetchrequests", "Once for each partition of a response."),
+    ("failed_fetch_requests", "failedfetchrequests", "Those refused unexpectedly."),
+)
+"""(field of `TopicTraffic`, Kafka's name, meaning)"""
+
+
+class BrokerTraffic:
+    """Gives each replica the counters of its topic, which last as long as the topic."""
+
+    def __init__(self, replicas: ReplicaManager) -> None:
+        self._topics: dict[tuple[str, UUID], TopicTraffic] = {}
+        self._of_deleted = {field: 0 for field, _, _ in _COUNTERS}
+        """The sum over all topics never falls."""
+        replicas.on_started.append(self._count)
+        for partition in replicas:
+            self._count(partition)
+
+    def _count(self, partition: Partition) -> None:
+        key = partition.topic, partition.topic_id
+        partition.traffic = self._topics.setdefault(key, TopicTraffic())
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Follow a committed change of the metadata."""
+        for name, topic in delta.deleted_topics.items():
+            if (traffic := self._topics.pop((name, topic.topic_id), None)) is not None:
+                for field in self._of_deleted:
+                    self._of_deleted[field] += getattr(traffic, field)
+
+    def write(self, out: Exposition) -> Iterator[None]:
+        """Each series once more without `topic`, as Kafka has it."""
+        families = {
+            field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", meaning)
+            for field, name, meaning in _COUNTERS
+        }
+        sums = self._of_deleted.copy()
+        for (name, _), traffic in self._topics.copy().items():
+            labels = label("topic", name)
+            for field, family in families.items():
+                family.add(value := getattr(traffic, field), labels)
+                sums[field] += value
+            yield
+        for field, family in families.items():
+            family.add(sums[field])

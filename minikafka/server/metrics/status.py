@@ -1,0 +1,56 @@
+"""How far a node has come in its start or stop, and which of its parts exist by now."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.dispatch.dispatcher import Dispatcher
+    from minikafka.server.network.listeners import Listeners
+    from minikafka.server.raft_runtime.manager import RaftManager
+
+
+class Phase(Enum):
+    """In their order. `broker_state` is Kafka's BrokerState; `text` is for the operator."""
+
+    FINDING_CLUSTER = 1, "starting: asks the quorum for the id of the cluster"
+    OPENING = 1, "starting: opens its directories and the metadata log"
+    REGISTERING = 1, "starting: waits for a controller to register it"
+    RECOVERING = 2, "starting: loads and recovers the logs of its partitions"
+    UNFENCING = 2, "starting: waits for the controller to unfence it"
+    RUNNING = 3, "running"
+    HANDING_OVER = 6, "stopping: hands its partitions over"
+    CLOSING = 7, "stopping: closes connections and logs"
+
+    def __init__(self, broker_state: int, text: str) -> None:
+        self.broker_state = broker_state
+        self.text = text
+
+    @property
+    def works_on_disk(self) -> bool:
+        """Whether it takes as long as there is data, and may hold the event loop meanwhile."""
+        return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
+
+
+class NodeStatus:
+    """Written by the node. `watchers` are told of each phase that it enters.
+
+    `quorum` is there once it has started, `dispatcher`, that of the clients' listeners, from
+    UNFENCING on. Only `phase` may be read from another thread.
+    """
+
+    def __init__(self) -> None:
+        self.phase = Phase.OPENING
+        self.watchers: list[Callable[[Phase], None]] = []
+        self.quorum: RaftManager | None = None
+        self.dispatcher: Dispatcher | None = None
+        self.listeners: list[Listeners] = []
+
+    def enter(self, phase: Phase) -> None:
+        """The node goes on to `phase`."""
+        self.phase = phase
+        for watcher in self.watchers:
+            watcher(phase)

@@ -1,0 +1,91 @@
+"""Keeps the connections of a server within their share of the process's descriptors (ADR 42).
+
+When it is used up, a new connection takes the place of an idle one, or waits for one to go.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection
+from typing import Final
+
+from minikafka.runtime.descriptors import descriptor_shares
+from minikafka.runtime.tasks import Scope
+from minikafka.server.network.connection import Connection
+from minikafka.server.network.connection_quotas import ConnectionQuotas
+
+logger = logging.getLogger("minikafka.network.descriptor_quota")
+
+_LOOK_EVERY_S: Final = 0.5
+_SILENT_S: Final = 0.5
+"""A connection that has never been answered may go after this time, ..."""
+_IDLE_S: Final = 10.0
+"""... any other after this: longer than between two heartbeats."""
+_WARN_EVERY_S: Final = 60.0
+
+
+class DescriptorQuota:
+    """`count_sockets` also counts those that wait to be let in. `is_beside_broker`: the server is
+    that of a controller whose process has clients, too."""
+
+    def __init__(
+        self,
+        connections: Collection[Connection],
+        quotas: ConnectionQuotas,
+        count_sockets: Callable[[], int],
+    ) -> None:
+        self.arriving = Scope("network", _arrival_failed)
+        self.is_beside_broker = False
+        self._connections = connections
+        self._quotas = quotas
+        self._count_sockets = count_sockets
+        self._loop = asyncio.get_running_loop()
+        self._idle: list[Connection] = []  # the next to go is the last
+        self._next_look_s = self._next_warning_s = 0.0
+
+    def has_room(self, listener: str) -> bool:
+        """Whether this listener may accept one more now."""
+        shares = descriptor_shares()
+        allowed = shares.to_controller if self.is_beside_broker else shares.clients
+        if self._quotas.is_protected(listener):
+            allowed += shares.between_brokers
+        return self._count_sockets() + len(self.arriving) < allowed
+
+    def make_room(self) -> bool:
+        """Close the connection that is missed least; False if all are in use."""
+        now = self._loop.time()
+        if now >= self._next_look_s:
+            self._next_look_s = now + _LOOK_EVERY_S
+            self._find_idle(now)
+        while self._idle:
+            connection = self._idle.pop()
+            if not connection.closed and _may_go(connection, now):
+                connection.abort("idle, and another one needs its file descriptor")
+                return True
+        return False
+
+    def _find_idle(self, now: float) -> None:
+        open_ones = [each for each in self._connections if not each.closed]
+        self._idle = [each for each in open_ones if _may_go(each, now)]
+        self._idle.sort(key=lambda each: (each.was_answered, each.quiet_since), reverse=True)
+        if now >= self._next_warning_s and open_ones:
+            self._next_warning_s = now + _WARN_EVERY_S
+            logger.warning(
+                "%d connections are all that the limit of %d open files leaves room for: idle ones "
+                "are closed and new ones wait; raise it (ulimit -n, LimitNOFILE=). "
+                "Most are from %s",
+                self._count_sockets() + len(self.arriving),
+                descriptor_shares().limit,
+                max(self._quotas.by_ip, key=self._quotas.by_ip.__getitem__),
+            )
+
+
+def _may_go(connection: Connection, now: float) -> bool:
+    if connection.was_active() or connection.busy:
+        connection.quiet_since = now
+    return now - connection.quiet_since >= (_IDLE_S if connection.was_answered else _SILENT_S)
+
+
+def _arrival_failed(name: str, error: BaseException) -> None:
+    logger.warning("a connection was lost as it was accepted: %r", error)

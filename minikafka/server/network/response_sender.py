@@ -1,0 +1,196 @@
+"""The sending half of a connection: answers to the transport, by the cheapest way (NetworkSend).
+
+Answers given while the frames of one read are served are joined into one write. Answers
+with regions of files go to a region sender (`region_sender`), and while that is at work everything
+queues behind it.
+
+TLS: the transport encrypts, so `should_sendfile` says no.
+"""
+
+import asyncio
+import logging
+from collections.abc import Sequence
+from socket import socket
+from struct import Struct
+from typing import Final
+
+from minikafka.runtime.buffers import Buffer
+from minikafka.runtime.descriptors import descriptor_shares
+from minikafka.runtime.disk import FileRegion
+from minikafka.server.network.client_connection import ClientConnection
+from minikafka.server.network.limits import SendPath
+from minikafka.server.network.mute_state import CLOSED, SENDING, WRITE_PAUSED, MuteState
+from minikafka.server.network.region_sender import (
+    Part,
+    RegionLostError,
+    RegionSender,
+    SendfileRefusedError,
+    SendfileSender,
+    WriteSender,
+    should_sendfile,
+)
+
+logger = logging.getLogger("minikafka.network.response_sender")
+
+_pack_size = Struct(">i").pack
+
+_JOINED_MAX_BYTES: Final = 64 << 10
+"""Answers joined before they are written: what a transport takes before it pauses us."""
+
+_UNJOINED_FROM_BYTES: Final = 32 << 10
+"""Answers from here on are written by themselves: copying them costs more than a write."""
+
+
+class ResponseSender:
+    """Sends answers in the order in which it gets them.
+
+    While more answers may follow at once, `collected` is a list of what is not written yet; who
+    made it calls `uncork`. `active` is set whenever the peer has taken something.
+    """
+
+    __slots__ = (
+        "_collected_bytes",
+        "_connection",
+        "_duplicate",
+        "_mute_state",
+        "_region_sender",
+        "_send_path",
+        "active",
+        "collected",
+        "transport",
+    )
+
+    transport: asyncio.Transport
+
+    def __init__(
+        self,
+        connection: ClientConnection,
+        mute_state: MuteState,
+        send_path: SendPath,
+    ) -> None:
+        self._connection = connection
+        self._mute_state = mute_state
+        self._send_path = send_path
+        self._duplicate: socket | None = None
+        self._region_sender: RegionSender | None = None
+        self.active = False
+        self.collected: list[Buffer] | None = None
+        self._collected_bytes = 0
+
+    def send(self, parts: Sequence[Part]) -> None:
+        """Send an answer whose turn it is; one without parts is none."""
+        if not parts:
+            return
+        if FileRegion in map(type, parts):
+            self._send_regions(parts)
+            return
+        size = sum(map(len, parts))  # type: ignore[arg-type]  # none is a region
+        if self._region_sender is not None:
+            self._region_sender.parts.extend((_pack_size(size), *parts))
+        elif size >= _UNJOINED_FROM_BYTES:
+            if self.collected:
+                self.flush()
+            # One system call for all of them, and no copy.
+            self.transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
+        elif (collected := self.collected) is not None:
+            collected.append(_pack_size(size))
+            collected += parts  # type: ignore[arg-type]
+            self._collected_bytes += size
+            if self._collected_bytes >= _JOINED_MAX_BYTES:
+                self.flush()
+        else:
+            self.transport.write(b"".join((_pack_size(size), *parts)))  # type: ignore[arg-type]
+
+    def flush(self) -> None:
+        """Hand the collected answers to the transport, and go on collecting."""
+        if self.collected:
+            self.uncork()
+            self.collected = []
+
+    def uncork(self) -> None:
+        """Hand the collected answers to the transport, and collect no more."""
+        collected, self.collected, self._collected_bytes = self.collected, None, 0
+        if collected and not self.transport.is_closing():
+            self.transport.write(b"".join(collected))
+
+    def _send_regions(self, parts: Sequence[Part]) -> None:
+        size = sum([part.size if isinstance(part, FileRegion) else len(part) for part in parts])
+        framed = [_pack_size(size), *parts]
+        if type(parts[0]) is bytes:  # one system call less
+            framed[:2] = [_pack_size(size) + parts[0]]
+        if self._region_sender is not None:
+            self._region_sender.parts.extend(framed)
+            return
+        self.flush()
+        transport = self.transport
+        sender: RegionSender | None = None
+        try:
+            if should_sendfile(self._send_path, size, transport, parts):
+                self._duplicate = self._duplicate or _duplicate_socket(transport)
+                if self._duplicate is not None:
+                    sender = SendfileSender(transport, self._duplicate, framed, self.pump)
+        except OSError as error:
+            self._refuse_sendfile(error)  # no descriptor is left
+        self._start(
+            sender or WriteSender(transport, framed, self._is_write_paused, self._pump_soon)
+        )
+
+    def _start(self, sender: RegionSender) -> None:
+        self._region_sender = sender
+        self._mute_state.reasons |= SENDING
+        self.pump()
+
+    def pump(self) -> None:
+        """Go on with an answer that a region sender is at work on, if there is one."""
+        sender = self._region_sender
+        if sender is None or self._mute_state.reasons & CLOSED:
+            return
+        self.active = True
+        try:
+            if not sender.pump():
+                return
+        except SendfileRefusedError as error:
+            self._refuse_sendfile(error)
+            assert isinstance(sender, SendfileSender)
+            rest, position = sender.take_rest()
+            sender.close()
+            self._region_sender = WriteSender(
+                self.transport, rest, self._is_write_paused, self._pump_soon, position
+            )
+            self._pump_soon()
+            return
+        except (RegionLostError, OSError) as error:
+            # A peer that has gone is an OSError, too; `close` releases the rest.
+            self._connection.abort(str(error))
+            return
+        self._region_sender = None
+        sender.close()
+        self._connection.unmute(SENDING)
+
+    def _refuse_sendfile(self, error: Exception) -> None:
+        logger.warning("%s:%d: no sendfile, reading instead: %s", *self._connection.peer, error)
+        self._send_path = "write"
+
+    def _pump_soon(self) -> None:
+        asyncio.get_running_loop().call_soon(self.pump)
+
+    def _is_write_paused(self) -> bool:
+        return self._mute_state.reasons & WRITE_PAUSED != 0
+
+    def close(self) -> None:
+        """The connection is gone: release what has not been sent."""
+        self.collected = None
+        sender, self._region_sender = self._region_sender, None
+        if sender is not None:
+            sender.close()
+        if self._duplicate is not None:
+            self._duplicate.close()
+
+
+def _duplicate_socket(transport: asyncio.BaseTransport) -> socket | None:
+    """None beyond the share of duplicates: a new descriptor has the lowest number that is free."""
+    duplicate: socket = transport.get_extra_info("socket").dup()
+    if duplicate.fileno() < descriptor_shares().duplicates:
+        return duplicate
+    duplicate.close()
+    return None

@@ -1,0 +1,135 @@
+"""Keeps a connection's requests from being served while it has no SASL session.
+
+The gate is gone once a session without an end has begun; listeners without SASL never have one.
+`PendingLogins` bounds what connections cost before their first login.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from minikafka.server.network.client_connection import ClientConnection
+    from minikafka.server.network.exchange import Exchange
+    from minikafka.server.network.request_receiver import RequestReceiver, RequestServer
+    from minikafka.server.security.sasl.listener import SaslListener
+
+logger = logging.getLogger("minikafka.network.sasl_gate")
+
+LOGIN_TIMEOUT_S: Final = 30.0
+PENDING_MAX: Final = 10_000
+PENDING_MAX_BYTES: Final = 16 << 20
+"""Of the memory for requests: the rest is for those who have logged in."""
+
+
+class PendingLogins:
+    """The connections of a server that have not logged in yet, the oldest first.
+
+    Each has `LOGIN_TIMEOUT_S`. When they are too many the oldest is closed, and when they hold too
+    much memory the one that holds most: who logs in as clients do is neither.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._timers: dict[ClientConnection, asyncio.TimerHandle] = {}
+        self._held: dict[ClientConnection, int] = {}
+        self._held_bytes = 0
+
+    def add(self, connection: ClientConnection) -> None:
+        """A new connection."""
+        if len(self._timers) >= PENDING_MAX:
+            self._evict(next(iter(self._timers)), f"{PENDING_MAX} connections have not logged in")
+        # Quietly, like an idle one: controllers and port monitors connect and say nothing.
+        reason = f"no login within {LOGIN_TIMEOUT_S:g} s"
+        self._timers[connection] = self._loop.call_later(
+            LOGIN_TIMEOUT_S, connection.abort, reason, logging.DEBUG
+        )
+
+    def holds(self, connection: ClientConnection, size: int) -> None:
+        """It has come to hold `size` bytes, in the place of what it held before."""
+        if connection not in self._timers:
+            return
+        self._held_bytes += size - self._held.get(connection, 0)
+        self._held[connection] = size
+        while self._held_bytes > PENDING_MAX_BYTES and len(self._held) > 1:
+            largest = max(self._held, key=self._held.__getitem__)
+            self._evict(largest, "no login yet, and others need the memory of its request")
+
+    def remove(self, connection: ClientConnection) -> None:
+        """It has logged in, or is gone; nothing for any other."""
+        if (timer := self._timers.pop(connection, None)) is not None:
+            timer.cancel()
+            self._held_bytes -= self._held.pop(connection, 0)
+
+    def _evict(self, connection: ClientConnection, reason: str) -> None:
+        self.remove(connection)
+        connection.abort(reason)
+
+
+class SaslGate:
+    """Carries out what the connection's `SaslAuthenticator` decides, and sets its principal."""
+
+    def __init__(
+        self,
+        connection: ClientConnection,
+        receiver: RequestReceiver,
+        listener: SaslListener,
+        server: RequestServer,
+        pending: PendingLogins,
+    ) -> None:
+        self._connection = connection
+        self._receiver = receiver
+        self._listener = listener
+        self._server = server
+        self._pending = pending
+        self._authenticator = listener.new_authenticator()
+        self.frame_max_bytes = self._frame_limit()
+        pending.add(connection)
+
+    def serve(self, exchange: Exchange, frame: memoryview) -> None:
+        """As `Gate.serve`. Raises ProtocolError."""
+        authenticator, server = self._authenticator, self._server
+        now_ms = int(server.loop.time() * 1000)
+        if authenticator.admits(frame, now_ms):
+            server.serve(exchange, frame)
+            return
+        reply = authenticator.receive(frame, now_ms, self._listener.wall_clock.now_ms())
+        if reply is None:
+            server.serve(exchange, frame)
+        elif reply.refusal is not None:
+            where = *self._connection.peer, self._connection.listener
+            logger.info("%s:%d on %s: authentication failed: %s", *where, reply.refusal)
+            # The exchange stays open meanwhile, and so nothing behind it is looked at.
+            delay_s = self._listener.failure_delay_ms / 1000
+            server.loop.call_later(delay_s, self._refuse, exchange, reply.frame)
+        else:
+            self.frame_max_bytes = self._frame_limit()
+            if authenticator.has_session:
+                self._begin_session()
+            exchange.answer([reply.frame or b""])
+
+    def holds(self, size: int) -> None:
+        """As `Gate.holds`."""
+        self._pending.holds(self._connection, size)
+
+    def _frame_limit(self) -> int:
+        limit = self._server.limits.request_max_bytes
+        if self._authenticator.has_session:
+            return limit
+        return min(limit, self._listener.max_receive_bytes)
+
+    def _begin_session(self) -> None:
+        principal = self._authenticator.principal
+        assert principal is not None, "a session is somebody's"
+        self._connection.principal = principal
+        self._pending.remove(self._connection)
+        if self._authenticator.session_end_ms == float("inf"):
+            self._receiver.gate = None
+
+    def _refuse(self, exchange: Exchange, frame: bytes | None) -> None:
+        if frame is not None:
+            exchange.answer([frame])
+        self._connection.close("its login was refused", logging.DEBUG)

@@ -1,0 +1,131 @@
+"""Tells the controller of replicas in another log directory than the metadata says (KIP-858).
+
+That is so for all replicas after a disk was replaced, and for new ones of a broker with several
+directories where the controller leaves the choice to it, as Apache Kafka's does. The controller
+must know: when a directory fails, it elects others for the partitions in it; and a replica that the
+metadata puts into a directory that no longer exists cannot be elected.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.messages.assign_replicas_to_dirs import (
+    AssignReplicasToDirsRequest,
+    AssignReplicasToDirsRequestDirectoryData,
+    AssignReplicasToDirsRequestPartitionData,
+    AssignReplicasToDirsRequestTopicData,
+)
+from minikafka.server.metadata.directory_ids import LOST
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.node.lifecycle import BrokerLifecycleManager
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.replica_manager import ReplicaManager
+
+_LOG = logging.getLogger("minikafka.broker")
+
+_PAUSE_S = 0.5
+"""Between requests: gives the metadata time to follow, and new replicas time to add up."""
+_REPLICAS_PER_REQUEST = 2250
+"""As many as Apache Kafka's brokers send at once."""
+
+
+class AssignmentsManager:
+    """Keeps the replicas of one broker whose directory the metadata may have wrong."""
+
+    def __init__(
+        self,
+        node_id: int,
+        *,
+        image: MetadataImage,
+        replicas: ReplicaManager,
+        lifecycle: BrokerLifecycleManager,
+        controller: NodeToControllerChannel,
+    ) -> None:
+        self._node_id = node_id
+        self._image = image
+        self._replicas = replicas
+        self._lifecycle = lifecycle
+        self._controller = controller
+        self._misplaced: dict[tuple[str, int], None] = {}
+        self._found = asyncio.Event()
+        for partition in replicas:
+            self._started(partition)
+        replicas.on_started.append(self._started)
+        for key in replicas.log_manager.absent:
+            self._check(*key)
+        replicas.on_misplaced = self._check
+
+    async def run(self) -> None:
+        """Report each until the metadata has it. The broker is registered with its directories."""
+        while True:
+            await self._found.wait()
+            self._found.clear()
+            while directories := self._next_directories():
+                request = AssignReplicasToDirsRequest(
+                    broker_id=self._node_id,
+                    broker_epoch=self._lifecycle.broker_epoch,
+                    directories=directories,
+                )
+                try:
+                    await self._controller.handle(request, 0, None)
+                except KafkaError as error:
+                    _LOG.warning("the directories of replicas are not assigned yet: %s", error)
+                await asyncio.sleep(_PAUSE_S)
+
+    def _started(self, partition: Partition) -> None:
+        self._check(partition.topic, partition.index)
+
+    def _check(self, topic: str, index: int) -> None:
+        if self._actual_directory(topic, index) is not None:
+            self._misplaced[topic, index] = None
+            self._found.set()
+
+    def _actual_directory(self, topic: str, index: int) -> UUID | None:
+        """Where a replica is, if that is not where the metadata puts it."""
+        found = self._image.partition(topic, index)
+        said = None if found is None else found.directory_of(self._node_id)
+        if found is None or said is None:
+            return None
+        logs = self._replicas.log_manager
+        directory = logs.directory_of(topic, index)
+        future = self._replicas.alter_log_dirs.future(topic, index)
+        if future is not None and future.is_reported:
+            directory = future.directory
+        if directory is None:
+            return LOST if logs.absent.is_lost((topic, index), found) else None
+        return None if directory.meta.directory_id == said else directory.meta.directory_id
+
+    def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
+        """The next misplaced replicas by directory; forgets those that the metadata has right."""
+        found: dict[UUID, dict[UUID, AssignReplicasToDirsRequestTopicData]] = {}
+        count = 0
+        for key in list(self._misplaced):
+            directory = self._actual_directory(*key)
+            if directory is None:
+                del self._misplaced[key]
+                continue
+            topic_id = self._image.topics[key[0]].topic_id
+            topics = found.setdefault(directory, {})
+            if topic_id not in topics:
+                topics[topic_id] = AssignReplicasToDirsRequestTopicData(
+                    topic_id=topic_id, partitions=[]
+                )
+            topics[topic_id].partitions.append(
+                AssignReplicasToDirsRequestPartitionData(partition_index=key[1])
+            )
+            count += 1
+            if count == _REPLICAS_PER_REQUEST:
+                break
+        return [
+            AssignReplicasToDirsRequestDirectoryData(id=directory, topics=list(topics.values()))
+            for directory, topics in found.items()
+        ]

@@ -1,0 +1,384 @@
+"""One node: its start order and its stop order, and nothing else.
+
+Start: directories → metadata log → the controllers' listener, which must answer before there is a
+leader → ports taken → registration → metadata up to it → logs of the replicas → unfenced →
+connections accepted. Before its registration the metadata gives a broker the roles of the process
+before, which may have had more on its disk. Nobody gets in before the broker is ready, so that no
+client sees less than before the restart. A node that is only a controller ends with its listener.
+
+Stop: controlled shutdown → no more connections, parked requests answered → leadership of the quorum
+handed over, while the controllers' listener still answers → metadata log closed → replicas' logs
+closed and marked clean. Nothing durable depends on the stop being reached.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.tasks import Scope
+from minikafka.server.broker_services.node_services import ControllerServices
+from minikafka.server.controller_core.controller import ClusterController
+from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
+from minikafka.server.controller_runtime.server import ControllerServer, wait_for_leader
+from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metrics.status import NodeStatus, Phase
+from minikafka.server.network.listeners import Address, ListenError, Listeners
+from minikafka.server.node.dynamic_config import DynamicBrokerConfig
+from minikafka.server.node.log_directories import LogDirectories
+from minikafka.server.node.server import DRAIN_TIMEOUT_S, BrokerServer, StartError, unless_failed
+from minikafka.server.raft_runtime.cluster_id import find_cluster_id
+from minikafka.server.raft_runtime.driver import QUORUM_TASK
+from minikafka.server.raft_runtime.manager import RaftManager
+from minikafka.server.raft_runtime.storage import (
+    Storage,
+    StorageError,
+    lacks_cluster_id,
+    prepare_storage,
+)
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.node import NodeSecurity
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.authorizer import require_known_authorizer
+
+if TYPE_CHECKING:
+    from minikafka.server.metrics.endpoint import MetricsEndpoint
+
+logger = logging.getLogger("minikafka.broker")
+
+RESIGN_TIMEOUT_S = 1.0
+"""An election takes a tenth of that, if a majority is up."""
+
+
+_REASONS = (
+    StartError,
+    SecurityConfigError,
+    SettingError,
+    ListenError,
+    StorageError,
+    LogDirectoryError,
+    CorruptLogError,
+    KafkaError,
+)
+
+
+class Broker:
+    """A node in one process: a broker, a controller, or both.
+
+    `addresses` are (listener, host, port) of the client listeners once started. `failed` gets the
+    exception that the node cannot live with. `controller` is None on a node without that role.
+    `status` says how far its start or stop has come.
+    """
+
+    failed: asyncio.Future[None]
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        *,
+        cluster_id: str | None,
+        disk: Disk,
+        wall_clock: WallClock,
+        random: Random,
+        metadata_disk: Disk | None = None,
+        age_clock: AgeClock | None = None,
+        intercept: Callable[[Dispatcher], Interceptor] | None = None,
+    ) -> None:
+        """`metadata_disk` gives the metadata log an fsync executor of its own.
+
+        The test kit passes an `age_clock` that it can move, and `intercept`, which is called once
+        with the broker's dispatcher and returns its `interceptor` (ADR 17).
+        """
+        self._settings = settings
+        self._given_cluster_id = cluster_id
+        self._disk = disk
+        self._metadata_disk = metadata_disk or disk
+        self._wall_clock = wall_clock
+        self._random = random
+        self._given_age_clock = age_clock
+        self._intercept = intercept
+        self.status = NodeStatus()
+        self._metrics: MetricsEndpoint | None = None
+        self.controller: ClusterController | None = None
+        self._controller_server: ControllerServer | None = None
+        self._controllers: Listeners | None = None
+        self._quorum: RaftManager | None = None
+        self._to_controller: NodeToControllerChannel | None = None
+        self._server: BrokerServer | None = None
+        self._log_directories: LogDirectories | None = None
+
+    @property
+    def addresses(self) -> list[Address]:
+        """Where clients connect, once started."""
+        return [] if self._server is None else self._server.listeners.addresses
+
+    @property
+    def controller_addresses(self) -> list[Address]:
+        """Where the quorum and brokers reach this node's controller, once started."""
+        return [] if self._controllers is None else self._controllers.addresses
+
+    @property
+    def metrics_addresses(self) -> list[Address]:
+        """Where /metrics is served, if it is."""
+        return [] if self._metrics is None else [self._metrics.address]
+
+    @property
+    def unauthenticated(self) -> list[str]:
+        """The listeners where other machines get in without saying who they are, once started."""
+        clients = None if self._server is None else self._server.listeners
+        kinds = filter(None, (clients, self._controllers))
+        return [address for listeners in kinds for address in listeners.unauthenticated()]
+
+    def forget_quota_usage(self) -> None:
+        """For the test kit: past connections and changes of topics count for no quota."""
+        if self._server is not None:
+            self._server.listeners.connection_quotas.forget_rates()
+        if self._controller_server is not None:
+            self._controller_server.controller.mutations.clear()
+
+    @property
+    def quorum(self) -> RaftManager | None:
+        """This node's part in the metadata quorum, while it runs."""
+        return self._quorum
+
+    async def start(self) -> None:
+        """Start in the order of the module; raises StartError, after which nothing is left open."""
+        loop = asyncio.get_running_loop()
+        self.failed = loop.create_future()
+        self._scope = Scope("broker", self._task_failed)
+        self._age_clock = self._given_age_clock or AgeClock(loop, self._wall_clock)
+        self._purgatory = Purgatory(loop)
+        try:
+            # Before anything is written.
+            require_known_authorizer(self._settings)
+            self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
+            self._security.is_starting = True
+            self._serve_metrics()
+            await self._start()
+            self.status.enter(Phase.RUNNING)
+            self._security.is_starting = False
+        except _REASONS as error:
+            await self._close()
+            raise StartError(str(error)) from error
+        except OSError as error:
+            await self._close()
+            raise StartError(f"cannot start: {error}") from error
+
+    async def _start(self) -> None:
+        settings = self._settings
+        storage = await self._open_storage()
+        quorum, channel = await self._start_quorum(storage)
+        self.status.quorum = quorum
+        if settings.is_broker:
+            assert self._log_directories is not None, "opened with the storage"
+            server = self._server = BrokerServer(
+                settings=settings,
+                security=self._security,
+                storage=storage,
+                quorum=quorum,
+                controller=channel,
+                logs=self._log_directories,
+                purgatory=self._purgatory,
+                random=self._random,
+                scope=self._scope,
+                dynamic_config=self._dynamic_config,
+                status=self.status,
+                intercept=self._intercept,
+            )
+            of_node = self._of_node(storage, quorum.image, controller=channel)
+            await server.start(self.failed, **of_node)
+        else:
+            await unless_failed(self.failed, wait_for_leader(quorum))
+        bound = [*self.addresses, *self.controller_addresses]
+        logger.info(
+            "node %d of cluster %s listens on %s",
+            settings.node_id,
+            storage.cluster_id,
+            ", ".join(f"{name}://{host}:{port}" for name, host, port in bound),
+        )
+
+    async def _start_quorum(self, storage: Storage) -> tuple[RaftManager, NodeToControllerChannel]:
+        """Take part in the quorum: as a controller, or as an observer."""
+        settings = self._settings
+        controller = None
+        if settings.is_controller:
+            controller = self.controller = ClusterController(
+                cluster_id=storage.cluster_id,
+                settings=settings,
+                random=self._random,
+                new_uuid=partial(random_uuid, self._random),
+            )
+        quorum = self._quorum = RaftManager(
+            settings=settings,
+            storage=storage,
+            disk=self._metadata_disk,
+            wall_clock=self._wall_clock,
+            scope=self._scope,
+            controller=controller,
+            random=self._random,
+            age_clock=self._age_clock,
+            channel_builder=self._security.to_controllers,
+        )
+        self._dynamic_config = DynamicBrokerConfig(settings, quorum.image)
+        quorum.on_publish(self._dynamic_config.publish)
+        self._dynamic_config.follow(self._security.reconfigure)
+        await self._security.start(quorum.image)
+        server = None
+        if controller is not None:
+            server = self._controller_server = ControllerServer(
+                controller,
+                quorum,
+                settings=settings,
+                security=self._security,
+                storage=storage,
+                disk=self._metadata_disk,
+                scope=self._scope,
+            )
+            self._controllers = server.listeners
+            self.status.listeners.append(server.listeners)
+            self._dynamic_config.follow(server.listeners.reconfigure)
+        channel = self._to_controller = NodeToControllerChannel(
+            own=None if server is None else server.controller,
+            quorum=quorum,
+            settings=settings,
+            random=self._random,
+        )
+        if server is None:
+            await quorum.start()
+        else:
+            of_node = self._of_node(storage, quorum.image, controller=server.controller)
+            services = ControllerServices(quorum=quorum, **of_node)
+            await server.start(services, channel, self._random)
+        return quorum, channel
+
+    async def stop(self) -> None:
+        """Stop cleanly. Safe after a failed start and a second time."""
+        if self._server is not None:
+            # A broker that has failed, or stops a second time, has nothing left to hand over.
+            is_running = self._quorum is not None and not self.failed.done()
+            await self._server.stop(is_controlled=is_running)
+        else:
+            self.status.enter(Phase.CLOSING)
+        if self._to_controller is not None:
+            self._to_controller.close()
+        if self._quorum is not None:
+            await self._quorum.resign(RESIGN_TIMEOUT_S)
+        if self._controllers is not None:
+            await self._controllers.drain(DRAIN_TIMEOUT_S)
+        epoch = -1 if self._server is None else self._server.broker_epoch
+        self._age_clock.close()
+        if self._log_directories is not None:
+            await self._log_directories.stop_background_tasks()
+        await self._stop_quorum()
+        if self._log_directories is not None:
+            # Last, for this marks the directories as cleanly shut down.
+            await self._log_directories.close(epoch)
+        await self._close()
+
+    async def _close(self) -> None:
+        """Close everything, whether it was stopped cleanly or not; users before what they use."""
+        if self._metrics is not None:
+            self._metrics.close()
+        if self._server is not None:
+            self._server.listeners.close()
+        if self._controllers is not None:
+            self._controllers.close()
+        await self._stop_quorum()
+        self._age_clock.close()
+        await self._scope.close()
+        if self._log_directories is not None:
+            await self._log_directories.abandon()
+        self._disk.close()
+        self._metadata_disk.close()
+
+    async def _stop_quorum(self) -> None:
+        quorum, self._quorum = self._quorum, None
+        if quorum is not None:
+            try:
+                await quorum.stop()
+            except OSError as error:
+                logger.error("the metadata log was not closed cleanly: %s", error)
+
+    # -- parts of the start ---------------------------------------------------------------------
+
+    def _serve_metrics(self) -> None:
+        if self._settings.minikafka_metrics_port >= 0:
+            from minikafka.server.metrics.endpoint import MetricsEndpoint
+
+            self._metrics = MetricsEndpoint(
+                self._settings, self.status, self._disk, self._wall_clock
+            )
+
+    async def _open_storage(self) -> Storage:
+        settings, cluster_id = self._settings, self._given_cluster_id
+        if cluster_id is None and lacks_cluster_id(settings, self._disk):
+            self.status.enter(Phase.FINDING_CLUSTER)
+            cluster_id = await find_cluster_id(settings, self._security.to_controllers)
+        self.status.enter(Phase.OPENING)
+        storage = prepare_storage(
+            settings,
+            self._disk,
+            self._random,
+            wall_ms=self._wall_clock.now_ms(),
+            cluster_id=cluster_id,
+        )
+        logs = self._log_directories = LogDirectories(
+            settings=settings,
+            disk=self._disk,
+            purgatory=self._purgatory,
+            wall_clock=self._wall_clock,
+            age_clock=self._age_clock,
+            random=self._random,
+            scope=self._scope,
+            on_fatal=self._fail,
+            on_offline=self._directory_offline,
+        )
+        logs.open(storage)
+        return storage
+
+    def _of_node(self, storage: Storage, image: MetadataImage, **others: Any) -> dict[str, Any]:
+        """What the services of all listeners have."""
+        return {
+            "settings": self._settings,
+            "security": self._security,
+            "cluster_id": storage.cluster_id,
+            "image": image,
+            "wall_clock": self._wall_clock,
+            "age_clock": self._age_clock,
+            "random": self._random,
+            "scope": self._scope,
+            "loop": asyncio.get_running_loop(),
+            **others,
+        }
+
+    # -- while it runs --------------------------------------------------------------------------
+
+    def _directory_offline(self) -> None:
+        if self._server is not None:
+            self._server.log_directory_failed()
+
+    def _task_failed(self, name: str, error: BaseException) -> None:
+        if not isinstance(error, StorageError):  # that one is a sentence, with which the node ends
+            logger.error("%s failed", name, exc_info=error)
+        if isinstance(error, (OSError, StorageError)) or name.endswith(
+            (QUORUM_TASK, ACTIVATE_TASK)
+        ):
+            # A node without its metadata log could only ever answer NOT_CONTROLLER.
+            self._fail(error)
+
+    def _fail(self, error: BaseException) -> None:
+        if not self.failed.done():
+            self.failed.set_exception(error)

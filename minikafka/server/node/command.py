@@ -1,0 +1,139 @@
+"""The command `minikafka-broker`: from arguments, file and environment to a running broker.
+
+Exit codes: 0 after SIGTERM, SIGINT or SIGHUP, 1 when the broker cannot start or fails, 2 for wrong
+arguments or settings, 128 + number at a second signal.
+"""
+
+import logging
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import ExitStack
+from functools import partial
+
+from minikafka import __version__
+from minikafka.runtime.parent import parent_to_follow
+from minikafka.server.log.checkpoints import META_PROPERTIES
+from minikafka.server.node.banner import banner, ready_line
+from minikafka.server.node.command_line import HELP, CommandLine, UsageError, parse_command_line
+from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.node.log_output import set_up_logging
+from minikafka.server.node.process import Announcement, run_broker
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.accepted import is_removed
+from minikafka.server.settings.keys.sasl import require_allowed_urls, system_properties
+from minikafka.server.settings.presets import ALONE, DATA_DIRECTORY, DEV
+from minikafka.server.settings.text_file import TextFileError
+
+USAGE_ERROR = 2
+
+_LOG = logging.getLogger("minikafka.settings")
+
+
+def run_command(words: Sequence[str]) -> int:
+    """Runs a broker until it is told to stop; returns the exit code."""
+    try:
+        line = parse_command_line(words)
+    except UsageError as error:
+        return _usage_error(f"{error} (--help tells more)")
+    if line.help or line.version:
+        sys.stdout.write(HELP if line.help else f"minikafka {__version__}\n")
+        return 0
+    if not __debug__:
+        return _usage_error("does not run under python -O: its rules are assertions")
+    with ExitStack() as until_the_end:
+        try:
+            loaded = _load(line)
+            temporary = line.dev and not _names_a_directory(loaded)
+            if temporary:
+                loaded.values["log.dirs"] = _temporary_directory(until_the_end)
+            settings = loaded.settings(system_properties(os.environ))
+            require_allowed_urls(settings.originals, settings.system_properties)
+        except (SettingError, TextFileError, OSError) as error:
+            return _usage_error(str(error))
+        set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
+        _warn_of_unknown(loaded)
+        _warn_of_open_references(loaded)
+        _warn_of_what_has_no_effect(settings)
+        return run_broker(
+            settings,
+            cluster_id=line.cluster_id or _cluster_id_of_image(settings),
+            announce=_announcement(line, temporary=temporary),
+            parent=parent_to_follow(
+                line.exit_with_parent, is_temporary=temporary, has_any_port=line.port == "0"
+            ),
+        )
+
+
+def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
+    if not line.json and (line.banner or os.isatty(1)):
+        return partial(banner, temporary=temporary)
+    return ready_line if line.json or line.dev or line.port == "0" else None
+
+
+def _cluster_id_of_image(settings: BrokerSettings) -> str | None:
+    """`CLUSTER_ID`, which the image apache/kafka formats empty directories with: only for those."""
+    given = os.environ.get("CLUSTER_ID")
+    if not given or any(
+        os.access(f"{path}/{META_PROPERTIES}", os.F_OK) for path in settings.log_dirs
+    ):
+        return None
+    return given
+
+
+def _usage_error(text: str) -> int:
+    sys.stderr.write(f"minikafka-broker: {text}\n")
+    return USAGE_ERROR
+
+
+def _load(line: CommandLine) -> Loaded:
+    """The values from all sources, over the defaults that the command line implies."""
+    from_file = None if line.file is None else read_properties(line.file)
+    defaults = dict(ALONE) if from_file is None else {}
+    if line.dev:
+        defaults |= DEV
+    if line.port is not None:
+        host = "127.0.0.1" if line.dev else ""
+        defaults["listeners"] = f"PLAINTEXT://{host}:{line.port}"
+    loaded = load(from_file, line.overrides, os.environ, defaults)
+    if from_file is None and not line.dev and not _names_a_directory(loaded):
+        loaded.values["log.dirs"] = DATA_DIRECTORY
+    return loaded
+
+
+def _names_a_directory(loaded: Loaded) -> bool:
+    return "log.dirs" in loaded.values or "log.dir" in loaded.values
+
+
+def _temporary_directory(until_the_end: ExitStack) -> str:
+    # Imported only for --dev: it costs 3 ms.
+    from tempfile import TemporaryDirectory
+
+    return until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
+
+
+def _warn_of_unknown(loaded: Loaded) -> None:
+    for key, meant in loaded.unknown:
+        if is_removed(key):
+            _LOG.warning("%s: ignored, Kafka 4 has no such setting any more", key)
+        elif meant is not None:
+            _LOG.warning("%s: ignored, there is no such setting; %s, perhaps?", key, meant)
+        else:
+            _LOG.warning("%s: ignored, there is no such setting", key)
+
+
+def _warn_of_open_references(loaded: Loaded) -> None:
+    if "config.providers" not in loaded.values:
+        return
+    for key, value in loaded.values.items():
+        if "${" in value and key not in loaded.references:
+            # Without the value: who writes ${ in a password may mean it.
+            _LOG.warning("%s: ${…} is taken literally, no provider has such a value", key)
+
+
+def _warn_of_what_has_no_effect(settings: BrokerSettings) -> None:
+    keys = settings.without_effect()
+    if keys:
+        _LOG.warning("without effect in this version: %s", ", ".join(keys))

@@ -1,0 +1,134 @@
+"""`${PROVIDER:PATH:KEY}` in values: taken from files and the environment (KIP-297, KIP-421).
+
+`config.providers` names the providers, `config.providers.NAME.class` says what each is and
+`config.providers.NAME.param.…` what it may read. The three that come with Kafka are here; a Java
+class cannot be loaded, which is an error as soon as a value refers to it.
+
+A reference to what is not there, or not allowed, stays as it is written, as with Kafka.
+"""
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from os.path import normpath
+from typing import Final
+
+from minikafka.server.node.configuration_files import read_properties, read_text
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.kinds import parse_list
+
+#: compiled at its first use, which most nodes never come to
+_REFERENCE: Final = r"\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}"
+_PACKAGE: Final = "org.apache.kafka.common.config.provider."
+
+#: (path, or "" where there is none; key) → value, None: there is no such value
+Provider = Callable[[str, str], str | None]
+
+
+def resolve_references(
+    values: Mapping[str, str], environ: Mapping[str, str]
+) -> tuple[dict[str, str], dict[str, str]]:
+    """`values` with what their references stand for, and (key → as written) of those that changed.
+
+    SettingError: a provider that is none, or that cannot read what it is asked for. Its text never
+    holds a value that was read.
+    """
+    providers = {
+        name: _provider(name, values, environ)
+        for name in parse_list(values["config.providers"])
+        if f"config.providers.{name}.class" in values
+    }
+    resolved = dict(values)
+    written: dict[str, str] = {}
+    for key, text in values.items():
+        if "${" in text and not key.startswith("config.providers"):
+            value = _resolve(text, providers)
+            if value != text:
+                resolved[key], written[key] = value, text
+    return resolved, written
+
+
+def _resolve(text: str, providers: Mapping[str, Provider]) -> str:
+    def value_of(reference: re.Match[str]) -> str:
+        provider = providers.get(reference[1])
+        value = None if provider is None else provider(reference[3] or "", reference[4])
+        return reference[0] if value is None else value
+
+    return re.sub(_REFERENCE, value_of, text)
+
+
+def _provider(name: str, values: Mapping[str, str], environ: Mapping[str, str]) -> Provider:
+    key = f"config.providers.{name}.class"
+    class_name = values[key].strip()
+    param = f"config.providers.{name}.param."
+    if class_name == f"{_PACKAGE}EnvVarConfigProvider":
+        return _environment(f"{param}allowlist.pattern", values, environ)
+    if class_name == f"{_PACKAGE}FileConfigProvider":
+        return _files(_allowed(f"{param}allowed.paths", values))
+    if class_name == f"{_PACKAGE}DirectoryConfigProvider":
+        return _directories(_allowed(f"{param}allowed.paths", values))
+
+    def unavailable(path: str, wanted: str) -> str | None:
+        allowed = (
+            "Java classes cannot be loaded; there are EnvVar-, File- and DirectoryConfigProvider"
+        )
+        raise SettingError(key, class_name, allowed)
+
+    return unavailable
+
+
+def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]) -> Provider:
+    try:
+        pattern = re.compile(values.get(key, ".*"))
+    except re.error as error:
+        raise SettingError(key, values[key], f"no regular expression: {error}") from None
+
+    def variable(path: str, wanted: str) -> str | None:
+        if path:
+            text = f"${{…:{path}:{wanted}}}: an environment variable has no path"
+            raise SettingError(key, path, "no path", text)
+        return environ.get(wanted) if pattern.fullmatch(wanted) else None
+
+    return variable
+
+
+def _files(is_allowed: Callable[[str], bool]) -> Provider:
+    """Keys of properties files."""
+    read: dict[str, dict[str, str]] = {}
+
+    def entry(path: str, wanted: str) -> str | None:
+        if not path or not is_allowed(path):
+            return None
+        if path not in read:
+            read[path] = read_properties(path)
+        return read[path].get(wanted)
+
+    return entry
+
+
+def _directories(is_allowed: Callable[[str], bool]) -> Provider:
+    """Whole files, by their names in a directory."""
+
+    def content(path: str, wanted: str) -> str | None:
+        if not path or "/" in wanted or not is_allowed(path):
+            return None
+        try:
+            return read_text(f"{path}/{wanted}")
+        except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+            return None
+
+    return content
+
+
+def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
+    """Whether a path lies within those that `key` lists; without it all do."""
+    paths = parse_list(values.get(key, ""))
+    for path in paths:
+        if not path.startswith("/") or not os.access(path, os.F_OK):
+            raise SettingError(key, path, "must be an absolute path that exists")
+
+    def is_allowed(path: str) -> bool:
+        plain = f"{normpath(path)}/"
+        return not paths or any(plain.startswith(f"{normpath(each)}/") for each in paths)
+
+    return is_allowed

@@ -1,0 +1,53 @@
+"""Tells the parts of a node when its effective settings have changed (KIP-226)."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.server.metadata.image import BROKER_RESOURCE
+from minikafka.server.settings.dynamic import settings_in_effect
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.settings")
+
+
+class DynamicBrokerConfig:
+    """The settings in effect on this node, and those who follow them."""
+
+    def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
+        self._own = settings
+        self._image = image
+        self._followers: list[Callable[[BrokerSettings], None]] = []
+        # (dynamic configs, the result): each follower at the start would parse them all again.
+        self._last: tuple[object, BrokerSettings] | None = None
+
+    def follow(self, reconfigure: Callable[[BrokerSettings], None]) -> None:
+        """Call `reconfigure` with the settings in effect, now and whenever they have changed."""
+        self._followers.append(reconfigure)
+        reconfigure(self._current())
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Follow one committed change of the metadata."""
+        names = ("", str(self._own.node_id))
+        if any((BROKER_RESOURCE, name) in delta.changed_configs for name in names):
+            settings = self._current()
+            for reconfigure in self._followers:
+                reconfigure(settings)
+
+    def _current(self) -> BrokerSettings:
+        image = self._image
+        configs = dict(image.cluster_configs), dict(image.broker_configs(self._own.node_id))
+        if self._last is not None and self._last[0] == configs:
+            return self._last[1]
+        found = settings_in_effect(self._own, *configs)
+        self._last = configs, found.settings
+        if found.ignored:
+            logger.error("altered settings that this node ignores: %s", ", ".join(found.ignored))
+        return found.settings

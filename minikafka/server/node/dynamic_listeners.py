@@ -1,0 +1,96 @@
+"""Listeners that are added, moved and removed while the broker runs (Kafka: DynamicListenerConfig).
+
+New ports open first. Then the broker registers its new addresses, and what clients and other nodes
+were told before is closed once the metadata no longer names it. Kafka's brokers open and close
+ports, too, but tell nobody before their next start, and never move a listener.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.server.security.errors import SecurityConfigError
+
+if TYPE_CHECKING:
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.network.listeners import Listeners
+    from minikafka.server.node.lifecycle import BrokerLifecycleManager
+    from minikafka.server.settings.broker import BrokerSettings
+    from minikafka.server.settings.keys.listeners import Listener
+
+logger = logging.getLogger("minikafka.broker")
+
+
+class DynamicListeners:
+    """Brings the clients' `listeners` in line with the settings in effect, one change at a time."""
+
+    def __init__(
+        self, listeners: Listeners, lifecycle: BrokerLifecycleManager, scope: Scope
+    ) -> None:
+        self._listeners = listeners
+        self._lifecycle = lifecycle
+        self._scope = scope
+        self._wanted: dict[str, Listener] | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Begin to follow these settings."""
+        self._wanted = {listener.name: listener for listener in settings.broker_listeners()}
+        differs = self._wanted != self._listeners.configured or self._listeners.outdated()
+        if self._task is None and differs:
+            self._task = self._scope.spawn(self._follow(), "change listeners")
+
+    async def settled(self) -> None:
+        """Wait until the last change is done."""
+        if self._task is not None:
+            await asyncio.wait((self._task,))
+
+    async def _follow(self) -> None:
+        try:
+            while self._wanted is not None:
+                wanted, self._wanted = self._wanted, None
+                await self._change(wanted)
+        finally:
+            self._task = None
+
+    async def _change(self, wanted: dict[str, Listener]) -> None:
+        listeners = self._listeners
+        told = listeners.advertised()
+        former_ports = []
+        for name, listener in wanted.items():
+            former = listeners.configured.get(name, listener)
+            if (
+                former.security_protocol != listener.security_protocol
+                or name in listeners.outdated()
+            ):
+                listeners.remove(name)  # whether the new one opens or not
+            if listeners.configured.get(name) != listener:
+                former_ports += await self._open(listener)
+        removed = [name for name in listeners.configured if name not in wanted]
+        endpoints = [endpoint for endpoint in listeners.advertised() if endpoint[0] in wanted]
+        if endpoints != told:
+            await self._lifecycle.advertise(endpoints)
+        for name, port in former_ports:
+            listeners.close_port(name, port)
+        for name in removed:
+            listeners.remove(name)
+            logger.info("the listener %s is closed", name)
+
+    async def _open(self, listener: Listener) -> list[tuple[str, int]]:
+        """Listen there. The port that the listener had is returned, to be closed later."""
+        listeners = self._listeners
+        former = listeners.configured.get(listener.name)
+        ports = [(name, port) for name, _, port in listeners.addresses if name == listener.name]
+        if former is not None and former.port == listener.port != 0:
+            listeners.close_port(*ports.pop())  # it cannot be had twice, on other addresses either
+        try:
+            await listeners.open(listener)
+        except (OSError, SecurityConfigError) as error:
+            logger.error("cannot listen on %s: %s", listener.address, error)
+            if former is not None and not ports:
+                await listeners.open(former)
+            return []
+        logger.info("listens on %s", listener.address)
+        return ports

@@ -1,0 +1,290 @@
+"""A broker's registration, heartbeats and controlled shutdown (Kafka's BrokerLifecycleManager).
+
+A process registers under an incarnation id of its own and gets a broker epoch. It starts fenced,
+asks to stay so until it has applied the metadata up to its own registration, and is unfenced by the
+first heartbeat that says it is ready. When the controller no longer knows it, it registers again.
+Stopping is a heartbeat that wants to shut down, repeated until the controller has moved the
+leaderships away and tells the broker to shut down (KIP-631).
+
+The controller waits for that until all other brokers have applied the new leaders. Kafka's brokers
+report what they have applied with their next heartbeat, up to two seconds later; a broker here
+sends one at once when it sees another in controlled shutdown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
+from minikafka.protocol.messages.broker_heartbeat import (
+    BrokerHeartbeatRequest,
+    BrokerHeartbeatResponse,
+)
+from minikafka.protocol.messages.broker_registration import (
+    BrokerRegistrationRequest,
+    BrokerRegistrationResponse,
+    Feature,
+    Listener,
+)
+from minikafka.server.controller_runtime.registration import SECURITY_PROTOCOLS
+from minikafka.server.metadata.features import SUPPORTED
+
+if TYPE_CHECKING:
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.network.listeners import Endpoint
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.broker")
+
+_REGISTRATION_VERSION = 4
+_HEARTBEAT_VERSION = 2
+_REGISTER_RETRY_S = 0.5
+_UNFENCE_RETRY_S = 0.01
+_SHUTDOWN_RETRY_S = 0.05
+_FIRST_SHUTDOWN_TIMEOUT_S = 0.25
+"""How long to wait for the first answer before checking whether there can be a controller."""
+
+# Errors that retrying cannot change. All others pass: the session of a former process, a change of
+# controllers, a full disk of the controller.
+_FATAL = (
+    ErrorCode.INCONSISTENT_CLUSTER_ID,
+    ErrorCode.INVALID_REGISTRATION,
+    ErrorCode.UNSUPPORTED_VERSION,
+)
+_UNKNOWN_TO_CONTROLLER = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
+
+
+class BrokerLifecycleManager:
+    """Registration and heartbeats of one process. `broker_epoch` is -1 until it is registered."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        cluster_id: str,
+        incarnation_id: UUID,
+        directory_ids: Sequence[UUID],
+        previous_broker_epoch: int,
+        controller: NodeToControllerChannel,
+        image: MetadataImage,
+        scope: Scope,
+        online_directory_ids: Callable[[], Sequence[UUID]],
+    ) -> None:
+        self._settings = settings
+        self._cluster_id = cluster_id
+        self._incarnation_id = incarnation_id
+        self._directory_ids = list(directory_ids)
+        self._previous_broker_epoch = previous_broker_epoch
+        self._controller = controller
+        self._image = image
+        self._scope = scope
+        self._online_directory_ids = online_directory_ids
+        self.cordoned_directory_ids: Callable[[], list[UUID]] = list
+        self._listeners: list[Listener] = []
+        self._heartbeats: asyncio.Task[None] | None = None
+        self._heartbeat_now = asyncio.Event()
+        self._applied = asyncio.Event()
+        self.broker_epoch = -1
+
+    # -- registration ------------------------------------------------------------------------------
+
+    async def register(self, endpoints: Sequence[Endpoint]) -> None:
+        """Register with the advertised listeners, trying again while another process has the id,
+        and wait until the metadata here has the registration, and so all that was before it.
+
+        KafkaError when the controller refuses for good, or for longer than
+        `initial.broker.registration.timeout.ms`.
+        """
+        self._listeners = _as_listeners(endpoints)
+        try:
+            async with asyncio.timeout(
+                self._settings.initial_broker_registration_timeout_ms / 1000
+            ):
+                await self._until_registered()
+        except TimeoutError:
+            raise KafkaError(
+                ErrorCode.REQUEST_TIMED_OUT,
+                "this broker could not register with the controller in "
+                "initial.broker.registration.timeout.ms",
+            ) from None
+        while self._image.offset < self.broker_epoch:
+            await self._applied.wait()
+            self._applied.clear()
+
+    async def advertise(self, endpoints: Sequence[Endpoint]) -> None:
+        """Register other listeners for the same process, and wait until the metadata has them."""
+        self._listeners = _as_listeners(endpoints)
+        await self._until_registered()
+        wanted = {(each.name, each.host, each.port) for each in self._listeners}
+        while (broker := self._image.brokers.get(self._settings.node_id)) is None or wanted != {
+            (each.name, each.host, each.port) for each in broker.endpoints
+        }:
+            await self._applied.wait()
+            self._applied.clear()
+
+    async def _until_registered(self) -> None:
+        reported = None
+        while True:
+            try:
+                await self._register()
+                return
+            except KafkaError as error:
+                if error.code in _FATAL:
+                    raise
+                if error.code != reported:
+                    reported = error.code
+                    logger.info("not registered yet: %s", error)
+            await asyncio.sleep(_REGISTER_RETRY_S)
+
+    async def _register(self) -> None:
+        request = BrokerRegistrationRequest(
+            broker_id=self._settings.node_id,
+            cluster_id=self._cluster_id,
+            incarnation_id=self._incarnation_id,
+            listeners=self._listeners,
+            features=[
+                Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
+                for name, (lowest, highest) in SUPPORTED.items()
+            ],
+            rack=self._settings.broker_rack,
+            log_dirs=self._directory_ids,
+            previous_broker_epoch=self._previous_broker_epoch,
+        )
+        response = await self._controller.handle(request, _REGISTRATION_VERSION, None)
+        assert isinstance(response, BrokerRegistrationResponse)
+        if response.error_code:
+            raise KafkaError(error_code(response.error_code))
+        self.broker_epoch = response.broker_epoch
+
+    async def unfence(self) -> None:
+        """Say that this broker is ready until the controller agrees, then keep its session.
+
+        KafkaError when no log directory is left: the controller will never agree.
+        """
+        while True:
+            try:
+                answer = await self._heartbeat()
+                if not answer.is_fenced:
+                    break
+            except KafkaError as error:
+                if error.code in _UNKNOWN_TO_CONTROLLER:
+                    await self._until_registered()
+                elif error.code in _FATAL:
+                    raise
+            if not self._online_directory_ids():
+                raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "no log directory is left")
+            await asyncio.sleep(_UNFENCE_RETRY_S)
+        self._heartbeat_now.clear()
+        self._heartbeats = self._scope.spawn(self._keep_session(), "heartbeats")
+
+    # -- heartbeats --------------------------------------------------------------------------------
+
+    def send_heartbeat_now(self) -> None:
+        """Report something new to the controller without waiting for the next heartbeat."""
+        self._heartbeat_now.set()
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Follow one committed change of the metadata."""
+        self._applied.set()
+        for broker_id in delta.changed_brokers:
+            broker = image.brokers.get(broker_id)
+            if broker_id == self._settings.node_id:
+                if broker is None or broker.fenced:
+                    self.send_heartbeat_now()  # the controller takes this broker for dead
+            elif broker is not None and broker.in_controlled_shutdown:
+                self.send_heartbeat_now()  # it waits until this broker has applied that
+
+    @property
+    def _interval_s(self) -> float:
+        return self._settings.broker_heartbeat_interval_ms / 1000
+
+    async def _keep_session(self) -> None:
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._interval_s):
+                    await self._heartbeat_now.wait()
+            self._heartbeat_now.clear()
+            try:
+                answer = await self._heartbeat()
+                if answer.is_fenced:
+                    # Fenced after a network failure, or registered again: repeat until caught up.
+                    await asyncio.sleep(_SHUTDOWN_RETRY_S)
+                    self.send_heartbeat_now()
+            except KafkaError as error:
+                logger.warning("heartbeat refused: %s", error)
+                if error.code in _UNKNOWN_TO_CONTROLLER:
+                    await self._register_again()
+
+    async def _register_again(self) -> None:
+        try:
+            await self._register()
+        except KafkaError as error:
+            logger.warning("not registered again: %s", error)
+            await asyncio.sleep(_REGISTER_RETRY_S)
+        self.send_heartbeat_now()
+
+    # -- controlled shutdown -----------------------------------------------------------------------
+
+    async def shut_down(
+        self, timeout_s: float, *, may_have_majority: Callable[[], Awaitable[bool]]
+    ) -> None:
+        """Have the controller move the leaderships away.
+
+        Gives up after `timeout_s`, and as soon as no controller can be elected any more: when a
+        whole cluster is stopped, the last brokers have nobody to hand anything to.
+        """
+        if self.broker_epoch < 0:
+            return
+        if self._heartbeats is not None:
+            self._heartbeats.cancel()
+        answer_timeout_s = _FIRST_SHUTDOWN_TIMEOUT_S
+        try:
+            async with asyncio.timeout(timeout_s):
+                while not await self._may_shut_down(answer_timeout_s):
+                    answer_timeout_s *= 2
+                    if not await may_have_majority():
+                        logger.warning("no controlled shutdown: there is no controller")
+                        return
+                    await asyncio.sleep(_SHUTDOWN_RETRY_S)
+        except KafkaError as error:
+            logger.warning("no controlled shutdown: %s", error)
+        except TimeoutError:
+            logger.warning("no controlled shutdown: no answer in %s s", timeout_s)
+
+    async def _may_shut_down(self, answer_timeout_s: float) -> bool:
+        """Whether the controller lets this broker shut down; False without an answer, too."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(answer_timeout_s):
+                return (await self._heartbeat(want_shut_down=True)).should_shut_down
+        return False
+
+    async def _heartbeat(self, *, want_shut_down: bool = False) -> BrokerHeartbeatResponse:
+        online = self._online_directory_ids()
+        request = BrokerHeartbeatRequest(
+            broker_id=self._settings.node_id,
+            broker_epoch=self.broker_epoch,
+            current_metadata_offset=self._image.offset,
+            want_shut_down=want_shut_down,
+            offline_log_dirs=[found for found in self._directory_ids if found not in online],
+            cordoned_log_dirs=self.cordoned_directory_ids(),
+        )
+        response = await self._controller.handle(request, _HEARTBEAT_VERSION, None)
+        assert isinstance(response, BrokerHeartbeatResponse)
+        if response.error_code:
+            raise KafkaError(error_code(response.error_code))
+        return response
+
+
+def _as_listeners(endpoints: Sequence[Endpoint]) -> list[Listener]:
+    return [
+        Listener(name=name, host=host, port=port, security_protocol=SECURITY_PROTOCOLS[protocol])
+        for name, host, port, protocol in endpoints
+    ]

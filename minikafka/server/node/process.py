@@ -1,0 +1,208 @@
+"""A broker as a process: its event loop, its signals, its end.
+
+SIGTERM, SIGINT and SIGHUP stop it cleanly (a start that is still under way is given up); a SIGTERM
+or SIGINT a moment later ends the process at once. What the operating system is asked for once in
+the life of a process is set here.
+"""
+
+import asyncio
+import gc
+import logging
+import os
+import signal
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from importlib.util import find_spec
+
+from minikafka import __version__
+from minikafka.extras import install_hint
+from minikafka.protocol.scram import SCRAM_BY_NUMBER
+from minikafka.records.compression import CODEC_MODULES
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.descriptors import METADATA_FILES, raise_descriptor_limit
+from minikafka.runtime.entropy import random_source
+from minikafka.runtime.late_imports import pin_modules
+from minikafka.runtime.local_disk import LocalDisk
+from minikafka.runtime.parent import call_when_orphaned, stop_signals
+from minikafka.server.network.listeners import warn_of_unauthenticated
+from minikafka.server.node.banner import Addresses, shown
+from minikafka.server.node.broker import Broker
+from minikafka.server.node.log_output import say
+from minikafka.server.node.server import StartError
+from minikafka.server.settings.broker import BrokerSettings
+
+STOPPED, FAILED = 0, 1
+
+Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
+"""Makes the text for stdout from the clients' and the controller's addresses, `log.dirs`, and
+`host:port` of the metrics."""
+
+#: objects that must be made before the collector looks at them: what a broker makes for a request
+#: is gone with its answer, by reference counting alone. A pass over so many takes 2 to 3 ms.
+_YOUNG_OBJECTS = 20_000
+
+#: packages of which a broker imports nothing
+_NOT_BROKERS = ("minikafka.cli", "minikafka.experiments", "minikafka.sim", "minikafka.testing")
+
+#: `timeout`, some init processes and terminals send a signal twice, to the process and its group
+_SAME_SIGNAL_S = 0.2
+
+_LOG = logging.getLogger("minikafka.broker")
+
+
+def run_broker(
+    settings: BrokerSettings,
+    *,
+    cluster_id: str | None,
+    announce: Announcement | None,
+    parent: int | None,
+) -> int:
+    """Runs one broker until a signal, a failure or the end of `parent`; returns the exit code."""
+    raise_descriptor_limit()
+    # A terminal with `stty tostop` would stop a background job at its first line.
+    signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+    with asyncio.Runner(loop_factory=_loop_factory(settings)) as runner:
+        return runner.run(_serve(settings, cluster_id, announce, parent))
+
+
+def _loop_factory(settings: BrokerSettings) -> Callable[[], asyncio.AbstractEventLoop] | None:
+    """uvloop's where it is installed and wanted; None stands for asyncio's own."""
+    if not settings.minikafka_uvloop_enable:
+        return None
+    try:
+        import uvloop
+    except ImportError:
+        return None
+    return uvloop.new_event_loop
+
+
+async def _serve(
+    settings: BrokerSettings,
+    cluster_id: str | None,
+    announce: Announcement | None,
+    parent: int | None,
+) -> int:
+    stop_signal = _first_signal(parent)
+    disk = LocalDisk()
+    broker = Broker(
+        settings,
+        cluster_id=cluster_id,
+        disk=disk,
+        metadata_disk=LocalDisk("metadata", METADATA_FILES, lender=disk),
+        wall_clock=WallClock(),
+        random=random_source(),
+    )
+    with _service_manager(broker):
+        return await _start_and_stop(broker, settings, announce, stop_signal)
+
+
+def _service_manager(broker: Broker) -> AbstractContextManager[None]:
+    if not os.environ.get("NOTIFY_SOCKET"):
+        return nullcontext()
+    from minikafka.server.node.systemd import notifying_systemd
+
+    return notifying_systemd(broker.status)
+
+
+async def _start_and_stop(
+    broker: Broker,
+    settings: BrokerSettings,
+    announce: Announcement | None,
+    stop_signal: asyncio.Future[int],
+) -> int:
+    try:
+        if not await _start(broker, stop_signal):
+            return STOPPED
+        _announce(broker, settings, announce)
+        _tune_garbage_collector()
+        codecs = [name.partition(".")[0] for name in CODEC_MODULES]
+        if not all(map(find_spec, codecs)):
+            _LOG.info("to open snappy, lz4 and zstd it needs %s", install_hint("compression"))
+        pin_modules(["minikafka", *codecs], without=_NOT_BROKERS)
+        await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
+        if broker.failed.done():
+            _LOG.critical("stops: %s", broker.failed.exception())
+            return FAILED
+        _LOG.info("stops on %s", signal.Signals(stop_signal.result()).name)
+        return STOPPED
+    except StartError as error:
+        if settings.minikafka_log_format == "json":
+            _LOG.critical("cannot start: %s", error)
+        else:
+            say(sys.stderr, f"minikafka-broker: {error}")
+        return FAILED
+    finally:
+        await broker.stop()
+        _LOG.info("stopped")
+
+
+def _first_signal(parent: int | None) -> asyncio.Future[int]:
+    """Done with the number of the first stop signal; the second one ends the process.
+
+    But SIGHUP does not, which a closed terminal sends twice. The end of `parent` counts as one.
+    """
+    loop = asyncio.get_running_loop()
+    first: asyncio.Future[int] = loop.create_future()
+    first_at_s = 0.0
+
+    def on_signal(number: int) -> None:
+        nonlocal first_at_s
+        if not first.done():
+            first_at_s = loop.time()
+            first.set_result(number)
+        elif number != signal.SIGHUP and loop.time() - first_at_s >= _SAME_SIGNAL_S:
+            os._exit(128 + number)
+
+    def on_orphaned() -> None:
+        if not first.done():
+            _LOG.info("the parent process has ended (see --no-exit-with-parent)")
+            on_signal(signal.SIGHUP)
+
+    call_when_orphaned(parent, on_orphaned)
+    for number in stop_signals():
+        loop.add_signal_handler(number, on_signal, number)
+    return first
+
+
+async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
+    """Whether the broker stands; False when a signal came first and the start was given up."""
+    starting = asyncio.get_running_loop().create_task(broker.start(), name="start")
+    await asyncio.wait((starting, stop_signal), return_when=asyncio.FIRST_COMPLETED)
+    if not starting.done():
+        starting.cancel()
+        await asyncio.wait((starting,))
+        return False
+    await starting
+    return True
+
+
+def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement | None) -> None:
+    warn_of_unauthenticated(broker.unauthenticated)
+    _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
+    # In Kafka's words, for which test harnesses and container tools wait before they go on.
+    if settings.is_controller and broker.quorum is not None:
+        for user, mechanism in broker.quorum.image.scram_credentials:
+            _LOG.info(
+                "Replayed UserScramCredentialRecord creating new entry for %s with mechanism %s.",
+                user,
+                SCRAM_BY_NUMBER[mechanism].name.replace("-", "_"),
+            )
+    if settings.is_broker:
+        _LOG.info("The broker has been unfenced. Transitioning from RECOVERY to RUNNING.")
+    _LOG.info("[KafkaRaftServer nodeId=%d] Kafka Server started", settings.node_id)
+    if announce is not None:
+        names = {listener.name for listener in settings.broker_listeners()}
+        clients = [address for address in broker.addresses if address[0] in names]
+        metrics = next(
+            (f"{shown(host)}:{port}" for _, host, port in broker.metrics_addresses), None
+        )
+        text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
+        say(sys.stdout, text)
+
+
+def _tune_garbage_collector() -> None:
+    """What the start has made stays for good: the collector never needs to visit it."""
+    gc.freeze()
+    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # a pass over the middle generation stays short
+    gc.enable()

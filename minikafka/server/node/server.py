@@ -1,0 +1,230 @@
+"""The broker of a node (Kafka's BrokerServer): from its registration to its controlled shutdown."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from minikafka.runtime.entropy import random_uuid
+from minikafka.runtime.tasks import Scope
+from minikafka.server.api.served_apis import SERVED
+from minikafka.server.broker_services.node_services import BrokerServices
+from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.metadata.features import levels_to_raise
+from minikafka.server.metrics.status import Phase
+from minikafka.server.network.listeners import Listeners
+from minikafka.server.node.assignments_manager import AssignmentsManager
+from minikafka.server.node.dynamic_listeners import DynamicListeners
+from minikafka.server.node.image_log import log_delta
+from minikafka.server.node.lifecycle import BrokerLifecycleManager
+from minikafka.server.node.replication import start_replication
+from minikafka.server.replication.fetch_session import FetchSessionCache
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine
+    from random import Random
+
+    from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metrics.status import NodeStatus
+    from minikafka.server.node.dynamic_config import DynamicBrokerConfig
+    from minikafka.server.node.log_directories import LogDirectories
+    from minikafka.server.raft_runtime.manager import RaftManager
+    from minikafka.server.raft_runtime.storage import Storage
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.security.node import NodeSecurity
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.broker")
+
+DRAIN_TIMEOUT_S = 5.0
+SHUTDOWN_TIMEOUT_S = 5.0
+"""Container runtimes kill after ten seconds: a stop without a majority must be done by then."""
+
+
+class StartError(Exception):
+    """The broker cannot start; the text is one line for the person who started it."""
+
+
+class BrokerServer:
+    """Owns the clients' listeners and all that serves them, but not the logs and the quorum."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        security: NodeSecurity,
+        storage: Storage,
+        quorum: RaftManager,
+        controller: NodeToControllerChannel,
+        logs: LogDirectories,
+        purgatory: Purgatory,
+        random: Random,
+        scope: Scope,
+        dynamic_config: DynamicBrokerConfig,
+        status: NodeStatus,
+        intercept: Callable[[Dispatcher], Interceptor] | None,
+    ) -> None:
+        self._settings = settings
+        self._quorum = quorum
+        self._controller = controller
+        self._logs = logs
+        self._purgatory = purgatory
+        self._random = random
+        self._scope = scope
+        self._dynamic_config = dynamic_config
+        self._status = status
+        self._intercept = intercept
+        self._services: BrokerServices | None = None
+        self.listeners = Listeners(settings, security)
+        status.listeners.append(self.listeners)
+        self._lifecycle = BrokerLifecycleManager(
+            settings=settings,
+            cluster_id=storage.cluster_id,
+            incarnation_id=random_uuid(random),
+            directory_ids=list(storage.directory_ids.values()),
+            previous_broker_epoch=logs.previous_broker_epoch(),
+            controller=controller,
+            image=quorum.image,
+            scope=scope,
+            online_directory_ids=logs.online_directory_ids,
+        )
+
+    @property
+    def broker_epoch(self) -> int:
+        """-1 until the broker is registered."""
+        return self._lifecycle.broker_epoch
+
+    def log_directory_failed(self) -> None:
+        """Tell the controller now which directories are left."""
+        self._lifecycle.send_heartbeat_now()
+
+    async def start(self, failed: asyncio.Future[None], **of_node: Any) -> None:
+        """Start in the order of `broker.py`; `failed` is done when the node has failed meanwhile.
+
+        `of_node` is what `NodeServices` takes. StartError, KafkaError, ListenError, OSError.
+        """
+        quorum, lifecycle = self._quorum, self._lifecycle
+        await self.listeners.take_ports(self._settings.broker_listeners())
+        quorum.on_publish(lifecycle.publish)
+        quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
+        self._status.enter(Phase.REGISTERING)
+        await unless_failed(failed, lifecycle.register(self.listeners.advertised()))
+        self._status.enter(Phase.RECOVERING)
+        replicas = self._logs.load(quorum.image)
+        quorum.on_publish(self._log_changes)
+        quorum.on_publish(replicas.publish)
+        self._dynamic_config.follow(self._limit_connections)
+        dynamic_listeners = DynamicListeners(self.listeners, lifecycle, self._scope)
+        self._dynamic_config.follow(dynamic_listeners.reconfigure)
+        await unless_failed(failed, dynamic_listeners.settled())
+        self._dynamic_config.follow(replicas.reconfigure)
+        lifecycle.cordoned_directory_ids = self._logs.cordoned_directory_ids
+        self._dynamic_config.follow(lambda settings: lifecycle.send_heartbeat_now())
+        quorum.on_publish(self._publish_quotas)
+        self._limit_addresses(quorum.image)
+        services = self._services = BrokerServices(
+            replicas=replicas,
+            fetch_sessions=FetchSessionCache(
+                self._settings.max_incremental_fetch_session_cache_slots, self._random
+            ),
+            purgatory=self._purgatory,
+            **of_node,
+        )
+        dispatcher = self._status.dispatcher = Dispatcher(services, SERVED)
+        coordinators = (services.groups, services.transactions, services.share_coordinators)
+        for each in coordinators:
+            quorum.on_publish(each.publish)
+            replicas.on_started.append(partial(_replica_started, each))
+        quorum.on_publish(services.channels.publish)
+        quorum.on_publish(services.departed_brokers.publish)
+        start_replication(services, lifecycle)
+        assignments = AssignmentsManager(
+            self._settings.node_id,
+            image=quorum.image,
+            replicas=replicas,
+            lifecycle=lifecycle,
+            controller=self._controller,
+        )
+        self._scope.spawn(assignments.run(), "assign replicas to directories")
+        self._status.enter(Phase.UNFENCING)
+        await unless_failed(failed, lifecycle.unfence())
+        for each in coordinators:
+            each.start()
+        if self._intercept is not None:
+            dispatcher.interceptor = self._intercept(dispatcher)
+        await self.listeners.accept(dispatcher.serve)
+        services.producer_ids.start()
+        _name_features_to_raise(quorum.image)
+        self._logs.start_background_tasks(self._dynamic_config)
+
+    async def stop(self, *, is_controlled: bool) -> None:
+        """Move the leaderships away if `is_controlled`; answer parked requests, take no more."""
+        if is_controlled and self._settings.controlled_shutdown_enable:
+            self._status.enter(Phase.HANDING_OVER)
+            try:
+                await self._lifecycle.shut_down(
+                    SHUTDOWN_TIMEOUT_S, may_have_majority=self._quorum.may_have_majority
+                )
+            except OSError as error:
+                logger.error("no controlled shutdown: %s", error)
+        self._status.enter(Phase.CLOSING)
+        if self._services is not None:
+            self._services.groups.close()
+            self._services.transactions.close()
+            self._services.share_coordinators.close()
+            self._services.channels.close()
+        self._purgatory.expire_all()
+        await self.listeners.drain(DRAIN_TIMEOUT_S)
+
+    def _limit_connections(self, settings: BrokerSettings) -> None:
+        self.listeners.reconfigure(settings)
+        if settings.max_connections_per_ip_overrides:
+            self._scope.spawn(self.listeners.resolve_hosts(), "find hosts")
+
+    def _log_changes(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        if not self._quorum.is_leader:
+            log_delta(self._settings.node_id, image, delta)
+
+    def _publish_quotas(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        if delta.security_changed:
+            self._limit_addresses(image)
+
+    def _limit_addresses(self, image: MetadataImage) -> None:
+        self.listeners.limit_addresses(image.client_quotas)
+        if self.listeners.connection_quotas.ip_rates:
+            self._scope.spawn(self.listeners.resolve_hosts(), "find hosts")
+
+
+def _name_features_to_raise(image: MetadataImage) -> None:
+    """A cluster keeps its levels when its software is newer; that there is more should be known."""
+    levels = levels_to_raise(image.features)
+    if levels:
+        wanted = " ".join(f"{name}={level}" for name, level in levels.items())
+        logger.info(
+            "this version serves more than the cluster has in force; when all nodes have it: "
+            "minikafka cluster features --upgrade %s",
+            wanted,
+        )
+
+
+def _replica_started(coordinators: CoordinatorRuntime[Any], partition: Partition) -> None:
+    coordinators.replica_started(partition.topic, partition.index)
+
+
+async def unless_failed(failed: asyncio.Future[None], work: Coroutine[Any, Any, None]) -> None:
+    """Await a part of the start, which may never end if the node fails: then StartError."""
+    scope = Scope("start", lambda name, error: None)  # whoever awaits it is told
+    task = scope.spawn(work, "wait")
+    try:
+        await asyncio.wait((task, failed), return_when=asyncio.FIRST_COMPLETED)
+        if not task.done():
+            raise StartError(str(failed.exception()))
+        await task
+    finally:
+        await scope.close()

@@ -1,0 +1,49 @@
+"""Which quota applies to a client, and with whom it is shared."""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from minikafka.server.metadata.image import QuotaEntity
+
+PRODUCER_BYTE_RATE: Final = "producer_byte_rate"
+CONSUMER_BYTE_RATE: Final = "consumer_byte_rate"
+REQUEST_PERCENTAGE: Final = "request_percentage"
+CONTROLLER_MUTATION_RATE: Final = "controller_mutation_rate"
+_CLIENT_ID_MAX: Final = 256
+"""Clients choose their ids, so only this much of one is kept in memory."""
+
+Quotas = Mapping[QuotaEntity, Mapping[str, float]]
+Sharers = tuple[str | None, str | None]
+"""(user, client id) of the clients that count together; None stands for any."""
+
+
+class Quota(NamedTuple):
+    """`limit` is per second."""
+
+    limit: float
+    sharers: Sharers
+
+
+def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | None:
+    """The most specific entity that has `key` decides, in Kafka's order.
+
+    A default (a name of None) gives each user or client id a quota of its own.
+    """
+    own, default = ("client-id", client_id), ("client-id", None)
+    named, unnamed = ("user", user), ("user", None)
+    short_id = client_id[:_CLIENT_ID_MAX]
+    both, whole_user, whole_id = (user, short_id), (user, None), (None, short_id)
+    candidates: tuple[tuple[QuotaEntity, Sharers], ...] = (
+        ((own, named), both),
+        ((default, named), both),
+        ((named,), whole_user),
+        ((own, unnamed), both),
+        ((default, unnamed), both),
+        ((unnamed,), whole_user),
+        ((own,), whole_id),
+        ((default,), whole_id),
+    )
+    for entity, sharers in candidates:
+        if entity in quotas and key in (values := quotas[entity]):
+            return Quota(values[key], sharers)
+    return None

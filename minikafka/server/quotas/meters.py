@@ -1,0 +1,48 @@
+"""The rates of all clients for one kind of quota (Kafka: ClientQuotaManager)."""
+
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Final, Generic, TypeVar
+
+from minikafka.server.quotas.lookup import Quotas, Sharers, find_quota
+from minikafka.server.quotas.rates import Rate, TokenBucket, Window
+
+M = TypeVar("M", Rate, TokenBucket)
+
+METERS_MAX: Final = 20_000
+"""Beyond so many, the client that has been quiet for longest begins anew."""
+
+
+class Meters(Generic[M]):
+    """Owns a meter for each set of clients that has used the quota named `key` lately."""
+
+    __slots__ = ("_key", "_meters", "_new_meter", "window")
+
+    def __init__(self, key: str, new_meter: Callable[[Window], M], window: Window) -> None:
+        self.window = window
+        self._key = key
+        self._new_meter: Callable[[Window], M] = new_meter
+        self._meters: OrderedDict[Sharers, M] = OrderedDict()  # the least recently used first
+
+    def __len__(self) -> int:
+        return len(self._meters)
+
+    def clear(self) -> None:
+        """Everybody begins anew."""
+        self._meters.clear()
+
+    def of(self, quotas: Quotas, user: str, client_id: str, now_ms: int) -> tuple[M, float] | None:
+        """A client's meter and its limit per second; None if it has no such quota."""
+        quota = find_quota(quotas, self._key, user, client_id)
+        if quota is None:
+            return None
+        meters = self._meters
+        if quota.sharers in meters:
+            meters.move_to_end(quota.sharers)
+        else:
+            while meters and (
+                len(meters) >= METERS_MAX or next(iter(meters.values())).is_fresh(now_ms)
+            ):
+                meters.popitem(last=False)
+            meters[quota.sharers] = self._new_meter(self.window)
+        return meters[quota.sharers], quota.limit

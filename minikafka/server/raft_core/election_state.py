@@ -1,0 +1,65 @@
+"""The file `quorum-state`: epoch, leader and vote of a node, which must survive a crash.
+
+A node that forgot its vote could vote twice in one epoch, so the file is on disk before the vote is
+answered. It is JSON, as Kafka writes it: data_version 0 with static voters (kraft.version 0),
+data_version 1 with dynamic ones, which also has the directory id of the voted replica.
+"""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from typing import TYPE_CHECKING, NamedTuple
+from uuid import UUID
+
+from minikafka.server.raft_core.voters import NO_DIRECTORY
+
+if TYPE_CHECKING:
+    from minikafka.server.raft_core.voters import VoterSet
+
+FILE_NAME = "quorum-state"
+NOBODY = -1
+
+
+class ElectionState(NamedTuple):
+    """Leader of `epoch` as far as known, and whom this node has voted for; NOBODY if none."""
+
+    epoch: int = 0
+    leader_id: int = NOBODY
+    voted_id: int = NOBODY
+    voted_directory_id: UUID = NO_DIRECTORY
+
+    def encode(self, kraft_version: int, voters: VoterSet) -> bytes:
+        """The file's content; `voters` are in version 0 only."""
+        if kraft_version == 0:
+            listed = ",".join(f'{{"voterId":{node_id}}}' for node_id in voters.ids)
+            return (
+                f'{{"clusterId":"","leaderId":{self.leader_id},"leaderEpoch":{self.epoch},'
+                f'"votedId":{self.voted_id},"appliedOffset":0,"currentVoters":[{listed}],'
+                '"data_version":0}'
+            ).encode()
+        directory = urlsafe_b64encode(self.voted_directory_id.bytes).decode().rstrip("=")
+        return (
+            f'{{"leaderId":{self.leader_id},"leaderEpoch":{self.epoch},'
+            f'"votedId":{self.voted_id},"votedDirectoryId":"{directory}","data_version":1}}'
+        ).encode()
+
+    @classmethod
+    def decode(cls, data: bytes) -> ElectionState:
+        """Either version of the file. ValueError says what is wrong with it."""
+        import json
+
+        try:
+            values = json.loads(data)
+            if values["data_version"] not in (0, 1):
+                raise ValueError(f"data_version {values['data_version']}, only 0 and 1 are known")
+            directory = values.get("votedDirectoryId")
+            return cls(
+                epoch=int(values["leaderEpoch"]),
+                leader_id=int(values["leaderId"]),
+                voted_id=int(values["votedId"]),
+                voted_directory_id=(
+                    UUID(bytes=urlsafe_b64decode(directory + "==")) if directory else NO_DIRECTORY
+                ),
+            )
+        except (KeyError, TypeError) as error:
+            raise ValueError(f"quorum-state without a proper {error}") from error

@@ -1,0 +1,280 @@
+"""Elections: a node asks for votes; BeginQuorumEpoch, EndQuorumEpoch and resignation.
+
+A voter without a leader first asks who *would* vote for it (pre-vote, KIP-996). Voters that still
+fetch from a leader refuse, so a node that was only cut off cannot depose a working leader. With a
+majority of pre-votes it raises the epoch and asks for votes.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.server.raft_core.election_messages import (
+    begin_quorum_epoch_response,
+    end_quorum_epoch_request,
+    end_quorum_epoch_response,
+    vote_request,
+)
+from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
+from minikafka.server.raft_core.leader_state import LeaderState
+from minikafka.server.raft_core.states import (
+    CandidateState,
+    FollowerState,
+    ProspectiveState,
+    ResignedState,
+    UnattachedState,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
+    from minikafka.protocol.messages.end_quorum_epoch import (
+        EndQuorumEpochRequest,
+        EndQuorumEpochRequestPartitionData,
+    )
+    from minikafka.protocol.messages.vote import (
+        VoteRequest,
+        VoteRequestPartitionData,
+        VoteResponse,
+    )
+    from minikafka.server.raft_core.quorum_state import QuorumState
+    from minikafka.server.raft_core.voters import ReplicaKey
+
+
+class Elections:
+    """`become_leader` is called with the new epoch and the voters that have granted their vote."""
+
+    def __init__(
+        self, quorum: QuorumState, become_leader: Callable[[int, tuple[int, ...]], None]
+    ) -> None:
+        self._quorum = quorum
+        self._become_leader = become_leader
+        self._lost_elections = 0
+
+    # --- starting an election
+
+    def start(self) -> None:
+        """The node starts. An only voter is leader at once; others look for a leader first."""
+        quorum = self._quorum
+        if quorum.voters.is_only_voter(quorum.node_id, quorum.directory_id):
+            self._become_candidate()
+        elif isinstance(quorum.state, ResignedState):
+            # It led this epoch before the restart: others need not wait for it.
+            quorum.state.deadline_ms = quorum.now_ms + self._random_election_timeout_ms()
+            self._send_end_quorum_epoch(quorum.state.epoch, [])
+        else:
+            quorum.transition_to_unattached(quorum.epoch)
+
+    def timed_out(self) -> None:
+        """`deadline_ms` of the present state, which is not that of a leader, has come."""
+        quorum = self._quorum
+        state = quorum.state
+        if isinstance(state, ResignedState):
+            quorum.transition_to_unattached(state.epoch + 1)
+        elif not quorum.can_become_candidate:
+            quorum.transition_to_unattached(quorum.epoch)
+        elif isinstance(state, (UnattachedState, FollowerState)):
+            self._become_prospective()
+        elif isinstance(state, ProspectiveState):
+            self._pre_vote_lost(state)
+        elif isinstance(state, CandidateState):
+            if state.is_backing_off:
+                self._become_prospective()
+            else:
+                self._election_lost(state)
+
+    def leader_refused_connection(self) -> None:
+        """The process of this follower's leader is gone: start a pre-vote soon (ADR 8)."""
+        quorum = self._quorum
+        state = quorum.state
+        if isinstance(state, FollowerState) and not state.leader_refused_connection:
+            state.leader_refused_connection = True
+            if quorum.can_become_candidate:
+                delay_ms = quorum.timeouts.pre_vote_delay_after_refusal_ms(quorum.random)
+                state.deadline_ms = min(state.deadline_ms, quorum.now_ms + delay_ms)
+
+    def node_has_no_leader(self, node_id: int) -> None:
+        """Another node knows no leader. Once a majority has said so, none will make itself known:
+        start a pre-vote soon (ADR 8).
+        """
+        quorum = self._quorum
+        state = quorum.state
+        if not isinstance(state, UnattachedState) or not quorum.can_become_candidate:
+            return
+        state.voters_without_leader.add(node_id)
+        without_leader = {quorum.node_id, *state.voters_without_leader}
+        if len(without_leader.intersection(quorum.voters.ids)) == quorum.voters.majority:
+            delay_ms = quorum.timeouts.pre_vote_delay_without_leader_ms(quorum.random)
+            state.deadline_ms = min(state.deadline_ms, quorum.now_ms + delay_ms)
+
+    def _random_election_timeout_ms(self) -> int:
+        return self._quorum.timeouts.random_election_timeout_ms(self._quorum.random)
+
+    def _become_prospective(self) -> None:
+        quorum = self._quorum
+        deadline_ms = quorum.now_ms + self._random_election_timeout_ms()
+        leader_id, voted_key = quorum.state.leader_id, quorum.voted_key()
+        state = ProspectiveState(quorum.epoch, quorum.node_id, leader_id, voted_key, deadline_ms)
+        quorum.transition_to(state)
+        if state.is_vote_granted(quorum.voters):
+            self._become_candidate()
+        else:
+            self._request_votes(pre_vote=True)
+
+    def _become_candidate(self) -> None:
+        quorum = self._quorum
+        deadline_ms = quorum.now_ms + self._random_election_timeout_ms()
+        state = CandidateState(quorum.epoch + 1, quorum.node_id, quorum.directory_id, deadline_ms)
+        quorum.transition_to(state)
+        if state.is_vote_granted(quorum.voters):
+            self._election_won(state)
+        else:
+            self._request_votes(pre_vote=False)
+
+    def _request_votes(self, *, pre_vote: bool) -> None:
+        quorum = self._quorum
+        for voter in quorum.other_voters():
+            message = vote_request(
+                quorum.cluster_id,
+                quorum.key,
+                voter,
+                epoch=quorum.epoch,
+                last_epoch=quorum.log.last_epoch,
+                end_offset=quorum.log.log_end_offset,
+                pre_vote=pre_vote,
+            )
+            quorum.effects.request(voter[0], message)
+
+    # --- counting votes
+
+    def handle_vote_response(
+        self, node_id: int, request: VoteRequest, response: VoteResponse
+    ) -> None:
+        quorum = self._quorum
+        if response.error_code or not response.topics or not response.topics[0].partitions:
+            return
+        data = response.topics[0].partitions[0]
+        endpoint = next(
+            ((e.host, e.port) for e in response.node_endpoints if e.node_id == data.leader_id), None
+        )
+        asked = request.topics[0].partitions[0]
+        quorum.maybe_transition(
+            data.leader_id if data.leader_epoch > asked.replica_epoch else -1,
+            data.leader_epoch,
+            endpoint,
+        )
+        if not data.error_code:
+            self._record_vote(node_id, asked, granted=data.vote_granted)
+
+    def vote_request_failed(self, node_id: int, request: VoteRequest) -> None:
+        """No response counts as a refusal."""
+        self._record_vote(node_id, request.topics[0].partitions[0], granted=False)
+
+    def _record_vote(self, node_id: int, asked: VoteRequestPartitionData, *, granted: bool) -> None:
+        """Count a vote, if it is for the present election."""
+        quorum = self._quorum
+        state = quorum.state
+        if asked.replica_epoch != quorum.epoch:
+            return
+        if isinstance(state, ProspectiveState) and asked.pre_vote:
+            state.record_vote(node_id, granted=granted)
+            if state.is_vote_granted(quorum.voters):
+                self._become_candidate()
+            elif state.is_vote_rejected(quorum.voters):
+                self._pre_vote_lost(state)
+        elif isinstance(state, CandidateState) and not asked.pre_vote:
+            state.record_vote(node_id, granted=granted)
+            if state.is_vote_granted(quorum.voters):
+                self._election_won(state)
+            elif state.is_vote_rejected(quorum.voters):
+                self._election_lost(state)
+
+    def _election_won(self, state: CandidateState) -> None:
+        self._lost_elections = 0
+        self._become_leader(state.epoch, tuple(state.granting_voters))
+
+    def _election_lost(self, state: CandidateState) -> None:
+        """Back off, so that others can win theirs. Votes that still arrive count."""
+        if not state.is_backing_off:
+            state.is_backing_off = True
+            state.deadline_ms = self._quorum.now_ms + self._next_backoff_ms()
+
+    def _pre_vote_lost(self, state: ProspectiveState) -> None:
+        """A majority would not vote for this node: the leader may well be alive."""
+        if state.leader_id >= 0:
+            self._quorum.transition_to_follower(state.leader_id, state.epoch)
+        else:
+            timeout_ms = self._next_backoff_ms()
+            self._quorum.transition_to_unattached(state.epoch, timeout_ms=timeout_ms)
+
+    def _next_backoff_ms(self) -> int:
+        self._lost_elections += 1
+        quorum = self._quorum
+        return quorum.timeouts.random_election_backoff_ms(self._lost_elections, quorum.random)
+
+    # --- the leader begins and ends its epoch
+
+    def handle_begin_quorum_epoch(self, token: object, request: BeginQuorumEpochRequest) -> None:
+        """A new leader makes itself known."""
+        quorum = self._quorum
+        data = request.topics[0].partitions[0]
+        error = ErrorCode.NONE
+        if data.leader_epoch < quorum.epoch:
+            error = ErrorCode.FENCED_LEADER_EPOCH
+        elif not quorum.is_own_key(request.voter_id, data.voter_directory_id):
+            error = ErrorCode.INVALID_VOTER_KEY
+        else:
+            endpoint = next(((e.host, e.port) for e in request.leader_endpoints), None)
+            quorum.maybe_transition(data.leader_id, data.leader_epoch, endpoint)
+        response = begin_quorum_epoch_response(quorum.leader_and_epoch(), error)
+        quorum.effects.respond(token, response)
+
+    def handle_end_quorum_epoch(self, token: object, request: EndQuorumEpochRequest) -> None:
+        """A leader resigns."""
+        quorum = self._quorum
+        data = request.topics[0].partitions[0]
+        error = ErrorCode.NONE
+        if data.leader_epoch < quorum.epoch:
+            error = ErrorCode.FENCED_LEADER_EPOCH
+        else:
+            quorum.maybe_transition(data.leader_id, data.leader_epoch)
+            quorum.resigned_epoch = max(quorum.resigned_epoch, data.leader_epoch)
+            state = quorum.state
+            if isinstance(state, FollowerState) and state.leader_id == data.leader_id:
+                self._leader_resigned(data)
+        response = end_quorum_epoch_response(quorum.leader_and_epoch(), error)
+        quorum.effects.respond(token, response)
+
+    def _leader_resigned(self, data: EndQuorumEpochRequestPartitionData) -> None:
+        """The first preferred successor starts a pre-vote at once, the others one after another."""
+        quorum = self._quorum
+        successors = [found.candidate_id for found in data.preferred_candidates]
+        successors = successors or list(data.preferred_successors)
+        if not quorum.can_become_candidate or quorum.node_id not in successors:
+            quorum.transition_to_unattached(quorum.epoch)
+        elif successors[0] == quorum.node_id:
+            quorum.transition_to_unattached(quorum.epoch, timeout_ms=0)
+            self._become_prospective()
+        else:
+            place = successors.index(quorum.node_id)
+            timeout_ms = quorum.timeouts.random_election_backoff_ms(place, quorum.random)
+            quorum.transition_to_unattached(quorum.epoch, timeout_ms=timeout_ms)
+
+    def resign(self, state: LeaderState) -> None:
+        """Stop leading; the voter with the longest log is the preferred successor."""
+        quorum = self._quorum
+        end_offsets = state.end_offsets(quorum.voters)
+        successors = sorted(quorum.other_voters(), key=lambda key: -end_offsets.get(key[0], -1))
+        deadline_ms = quorum.now_ms + self._random_election_timeout_ms()
+        quorum.transition_to(ResignedState(state.epoch, quorum.node_id, deadline_ms))
+        self._send_end_quorum_epoch(state.epoch, successors)
+
+    def _send_end_quorum_epoch(self, epoch: int, successors: list[ReplicaKey]) -> None:
+        quorum = self._quorum
+        quorum.resigned_epoch = epoch
+        leader = LeaderAndEpoch(quorum.node_id, epoch)
+        for node_id, _ in quorum.other_voters():
+            message = end_quorum_epoch_request(quorum.cluster_id, leader, successors)
+            quorum.effects.request(node_id, message)

@@ -1,0 +1,327 @@
+"""The follower: fetches from the leader, appends, truncates where the logs diverge, and installs
+snapshots. A node without a leader sends its fetches to random voters, until one names the leader.
+
+There is one request at a time. The next fetch is sent when all that the last one brought is on
+disk, because its offset tells the leader so.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypeAlias
+
+from minikafka.protocol.errors import ErrorCode, ProtocolError
+from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
+from minikafka.protocol.records.raft.voters_record import VotersRecord
+from minikafka.records.batch import BatchHeader, has_valid_crc, walk
+from minikafka.records.errors import CorruptRecordError
+from minikafka.records.record import decode_records
+from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
+from minikafka.server.raft_core.effects import ReplicatedBatches, SnapshotChunk
+from minikafka.server.raft_core.events import SnapshotRejected
+from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snapshot_request
+from minikafka.server.raft_core.states import (
+    CandidateState,
+    FollowerState,
+    ProspectiveState,
+    UnattachedState,
+)
+from minikafka.server.raft_core.timeouts import NEVER
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, PartitionData
+    from minikafka.protocol.messages.fetch_snapshot import (
+        FetchSnapshotRequest,
+        FetchSnapshotResponse,
+    )
+    from minikafka.protocol.types import Message
+    from minikafka.server.raft_core.events import SnapshotInstalled
+    from minikafka.server.raft_core.quorum_state import QuorumState
+    from minikafka.server.raft_core.voters import VoterSet
+
+
+class Follower:
+    """Does nothing while the node leads.
+
+    `bootstrap_ids` are node ids that stand for the addresses of
+    `controller.quorum.bootstrap.servers`, asked by a node that knows no other voter.
+    """
+
+    def __init__(self, quorum: QuorumState, bootstrap_ids: Sequence[int]) -> None:
+        self._quorum = quorum
+        self._bootstrap_ids = tuple(bootstrap_ids)
+        self._pending_request: Message | None = None
+        self._leader_id_when_sent = -1
+        self._next_request_ms = 0
+        self._fetching_snapshot: tuple[int, int] | None = None
+        self._snapshot_position = 0
+        self._is_installing_snapshot = False
+
+    # --- requests
+
+    def next_request_ms(self) -> int:
+        """When the next request is due; NEVER while a response or the disk is waited for."""
+        quorum = self._quorum
+        is_waiting = self._pending_request is not None or self._is_installing_snapshot
+        if is_waiting or quorum.flushed_offset < quorum.next_offset or not self._is_fetching():
+            return NEVER
+        return self._next_request_ms
+
+    def _is_fetching(self) -> bool:
+        return isinstance(
+            self._quorum.state, (FollowerState, UnattachedState, ProspectiveState, CandidateState)
+        )
+
+    def maybe_send_request(self) -> None:
+        """Send the next Fetch or FetchSnapshot if it is due."""
+        quorum = self._quorum
+        state = quorum.state
+        if isinstance(state, FollowerState) and self._leader_id_when_sent != state.leader_id:
+            self._pending_request = None  # sent before this leader was known
+        if self.next_request_ms() > quorum.now_ms:
+            return
+        destination = self._destination()
+        if destination is None:
+            self._retry_later()
+            return
+        if self._fetching_snapshot is not None:
+            message: Message = fetch_snapshot_request(
+                quorum.cluster_id,
+                quorum.key,
+                epoch=quorum.epoch,
+                snapshot=self._fetching_snapshot,
+                position=self._snapshot_position,
+                max_bytes=quorum.fetch_sizes.snapshot_bytes,
+            )
+        else:
+            message = fetch_request(
+                quorum.cluster_id,
+                quorum.key,
+                epoch=quorum.epoch,
+                offset=quorum.next_offset,
+                last_epoch=quorum.log.last_epoch,
+                high_watermark=quorum.high_watermark,
+                max_wait_ms=quorum.timeouts.max_fetch_wait_ms,
+                max_bytes=quorum.fetch_sizes.records_bytes,
+            )
+        self._pending_request = message
+        self._leader_id_when_sent = quorum.state.leader_id
+        quorum.effects.request(destination, message)
+
+    def _destination(self) -> int | None:
+        """The leader; without one a random other voter, or None if no other node is known."""
+        quorum = self._quorum
+        if isinstance(quorum.state, FollowerState) and not self._must_find_next_leader():
+            return quorum.state.leader_id
+        self._fetching_snapshot = None  # only the former leader is known to have it
+        others = [node_id for node_id, _ in quorum.other_voters()] or list(self._bootstrap_ids)
+        return others[int(quorum.random() * len(others))] if others else None
+
+    def _must_find_next_leader(self) -> bool:
+        """An observer whose leader has refused a connection asks the voters for the next one. A
+        voter need not: it takes part in the election, and gets the winner's BeginQuorumEpoch.
+        """
+        quorum = self._quorum
+        state = quorum.state
+        is_leader_gone = isinstance(state, FollowerState) and state.leader_refused_connection
+        return is_leader_gone and not quorum.can_become_candidate
+
+    def _retry_later(self) -> None:
+        quorum = self._quorum
+        self._next_request_ms = quorum.now_ms + quorum.timeouts.retry_backoff_ms
+
+    # --- responses
+
+    def _is_expected(self, request: Message) -> bool:
+        """Whether this is the response to the pending request, which is then no longer pending."""
+        if request is not self._pending_request:
+            return False
+        self._pending_request = None
+        self._next_request_ms = self._quorum.now_ms
+        return True
+
+    def request_failed(self, request: Message) -> None:
+        if self._is_expected(request):
+            self._retry_later()
+
+    def handle_fetch_response(
+        self, node_id: int, request: FetchRequest, response: FetchResponse
+    ) -> bool:
+        """True if the node that responds knows no leader."""
+        quorum = self._quorum
+        if not self._is_expected(request):
+            return False
+        if response.error_code or not response.responses:
+            self._retry_later()
+            return False
+        data = response.responses[0].partitions[0]
+        leader = data.current_leader
+        names_leader = leader is not None and leader.leader_id >= 0
+        if leader is not None and (names_leader or leader.leader_epoch > quorum.epoch):
+            endpoint = next(
+                (
+                    (e.host, e.port)
+                    for e in response.node_endpoints
+                    if e.node_id == leader.leader_id
+                ),
+                None,
+            )
+            quorum.maybe_transition(leader.leader_id, leader.leader_epoch, endpoint)
+        state = quorum.state
+        if data.error_code:
+            has_new_leader = isinstance(state, FollowerState) and state.leader_id != node_id
+            if not has_new_leader or self._must_find_next_leader():
+                self._retry_later()
+            return data.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER and not names_leader
+        asked_epoch = request.topics[0].partitions[0].current_leader_epoch
+        is_from_leader = isinstance(state, FollowerState) and state.leader_id == node_id
+        if is_from_leader and asked_epoch == quorum.epoch:
+            assert isinstance(state, FollowerState)
+            self._leader_responded(state)
+            state.leader_refused_connection = False
+            state.is_caught_up = self._apply_fetched(data)
+        return False
+
+    def _leader_responded(self, state: FollowerState) -> None:
+        quorum = self._quorum
+        state.has_fetched_from_leader = True
+        fetch_timeout_ms = quorum.timeouts.random_fetch_timeout_ms(quorum.random)
+        state.deadline_ms = quorum.now_ms + fetch_timeout_ms
+
+    def _apply_fetched(self, data: PartitionData) -> bool:
+        """Do what the leader's response says; whether this node has all that the leader has."""
+        quorum = self._quorum
+        if data.snapshot_id is not None and data.snapshot_id.end_offset >= 0:
+            self._fetching_snapshot = data.snapshot_id.end_offset, data.snapshot_id.epoch
+            self._snapshot_position = 0
+            return False
+        if data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
+            self._truncate_to_divergence(
+                data.diverging_epoch.epoch, data.diverging_epoch.end_offset
+            )
+            return False
+        if data.records:
+            assert isinstance(data.records, (bytes, bytearray, memoryview)), "it was received"
+            self._append(memoryview(data.records))
+        quorum.learn_leaders_high_watermark(data.high_watermark)
+        # Of what is not on disk here yet, the next fetch brings the high watermark again.
+        quorum.update_high_watermark(min(data.high_watermark, quorum.flushed_offset))
+        return not data.records
+
+    def _truncate_to_divergence(self, epoch: int, end_offset: int) -> None:
+        """The leader's log has `epoch`, the largest that both may have, up to `end_offset`. If this
+        log has no such epoch, its own largest one below that is truncated to: the next fetch finds
+        out whether the leader has it.
+        """
+        quorum = self._quorum
+        own_epoch, own_end_offset = quorum.log.end_offset_for_epoch(epoch)
+        target = min(end_offset, own_end_offset) if own_epoch == epoch else own_end_offset
+        target = max(target, quorum.committed_end_offset, quorum.log.log_start_offset)
+        if target < quorum.next_offset:
+            quorum.truncate(target)
+
+    def _append(self, records: memoryview) -> None:
+        """Append the whole and valid batches that continue this log; the rest is fetched again."""
+        quorum = self._quorum
+        end = count = 0
+        offset, epoch = quorum.next_offset, quorum.log.last_epoch
+        changes: list[_VoterSetChange] = []
+        try:
+            for position, header in walk(records):
+                batch = records[position : position + header.size_bytes]
+                if header.base_offset != offset or not self._is_valid(header, epoch, batch):
+                    break
+                if header.is_control:
+                    changes += voter_set_changes(batch)
+                offset, epoch = header.next_offset, header.partition_leader_epoch
+                count += header.last_offset_delta + 1
+                end = position + header.size_bytes
+        except (CorruptRecordError, ProtocolError, ValueError):
+            pass  # the valid batches before it are appended
+        if not count:
+            self._retry_later()
+            return
+        quorum.append(ReplicatedBatches(records[:end], quorum.next_offset, count, epoch))
+        for change_offset, voters, kraft_version in changes:
+            quorum.voter_set_history.add(change_offset, voters, kraft_version)
+
+    def _is_valid(self, header: BatchHeader, last_epoch: int, batch: memoryview) -> bool:
+        is_in_order = last_epoch <= header.partition_leader_epoch <= self._quorum.epoch
+        return is_in_order and has_valid_crc(batch)
+
+    # --- snapshots
+
+    def handle_fetch_snapshot_response(
+        self, node_id: int, request: FetchSnapshotRequest, response: FetchSnapshotResponse
+    ) -> None:
+        """Write the bytes that have come; after the last the host installs the snapshot."""
+        quorum = self._quorum
+        if not self._is_expected(request):
+            return
+        if response.error_code or not response.topics or self._fetching_snapshot is None:
+            self._abandon_snapshot()
+            return
+        data = response.topics[0].partitions[0]
+        leader = data.current_leader
+        if leader is not None and leader.leader_epoch >= 0:
+            quorum.maybe_transition(leader.leader_id, leader.leader_epoch)
+        end_offset, epoch = self._fetching_snapshot
+        state = quorum.state
+        is_next_chunk = (
+            data.snapshot_id.end_offset,
+            data.snapshot_id.epoch,
+        ) == self._fetching_snapshot and data.position == self._snapshot_position
+        is_from_leader = isinstance(state, FollowerState) and state.leader_id == node_id
+        if data.error_code or not is_next_chunk or not is_from_leader:
+            self._abandon_snapshot()
+            return
+        assert isinstance(state, FollowerState)
+        self._leader_responded(state)
+        chunk = data.unaligned_records
+        assert isinstance(chunk, (bytes, bytearray, memoryview)), "it was received"
+        is_last = self._snapshot_position + len(chunk) >= data.size
+        if not chunk and not is_last:
+            self._abandon_snapshot()
+            return
+        quorum.effects.write_snapshot(
+            SnapshotChunk(end_offset, epoch, self._snapshot_position, chunk, is_last=is_last)
+        )
+        self._snapshot_position += len(chunk)
+        if is_last:
+            self._fetching_snapshot = None
+            self._is_installing_snapshot = True
+
+    def _abandon_snapshot(self) -> None:
+        """Fetch from the log again; the leader names its present snapshot if one is needed."""
+        self._fetching_snapshot = None
+        self._retry_later()
+
+    def handle_snapshot_outcome(self, event: SnapshotInstalled | SnapshotRejected) -> None:
+        """The host has replaced the log by the fetched snapshot, or has found that file invalid."""
+        quorum = self._quorum
+        self._is_installing_snapshot = False
+        if isinstance(event, SnapshotRejected):
+            self._abandon_snapshot()
+            return
+        quorum.voter_set_history.reset(event.voters, event.kraft_version)
+        quorum.next_offset = quorum.flushed_offset = event.end_offset
+        quorum.update_high_watermark(event.end_offset)
+
+
+_VoterSetChange: TypeAlias = "tuple[int, VoterSet | None, int | None]"
+
+
+def voter_set_changes(batch: memoryview) -> list[_VoterSetChange]:
+    """(offset, voters or None, kraft.version or None) of each record of a control batch that
+    changes one of them.
+    """
+    found: list[_VoterSetChange] = []
+    for record in decode_records(batch):
+        control = decode_control_record(record.key or b"", record.value or b"")
+        message = None if control is None else control[1]
+        if isinstance(message, KRaftVersionRecord):
+            found.append((record.offset, None, message.kraft_version))
+        elif isinstance(message, VotersRecord):
+            found.append((record.offset, voter_set_of(message), None))
+    return found

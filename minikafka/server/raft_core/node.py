@@ -1,0 +1,297 @@
+"""The raft machine of one node: `step(event, now_ms) -> Effects`.
+
+It reads its log through `ReplicatedLog`, and writes it only by effects. Before the next step the
+host has carried out the effects of the last one, with two exceptions: the log is flushed in the
+background, which ends in `Flushed`, and requests end in `ResponseReceived` or `RequestFailed`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, assert_never
+
+from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
+from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
+from minikafka.protocol.messages.end_quorum_epoch import EndQuorumEpochRequest
+from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
+from minikafka.protocol.messages.fetch_snapshot import (
+    FetchSnapshotRequest,
+    FetchSnapshotResponse,
+)
+from minikafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from minikafka.protocol.messages.update_raft_voter import (
+    UpdateRaftVoterRequest,
+    UpdateRaftVoterResponse,
+)
+from minikafka.protocol.messages.vote import VoteRequest, VoteResponse
+from minikafka.server.raft_core.elections import Elections
+from minikafka.server.raft_core.events import (
+    ApiVersionsReceived,
+    AppendRequested,
+    Flushed,
+    KRaftVersionUpgradeRequested,
+    RequestFailed,
+    RequestReceived,
+    ResignRequested,
+    ResponseReceived,
+    SnapshotInstalled,
+    SnapshotRejected,
+    Started,
+    TimerFired,
+)
+from minikafka.server.raft_core.follower import Follower
+from minikafka.server.raft_core.leader import Leader
+from minikafka.server.raft_core.leader_state import LeaderState
+from minikafka.server.raft_core.own_voter import OwnVoter
+from minikafka.server.raft_core.quorum_state import QuorumState
+from minikafka.server.raft_core.timeouts import NEVER, FetchSizes, Timeouts
+from minikafka.server.raft_core.vote_handler import VoteHandler
+from minikafka.server.raft_core.voter_changes import VoterChanges
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from uuid import UUID
+
+    from minikafka.server.raft_core.effects import Effects
+    from minikafka.server.raft_core.election_state import ElectionState
+    from minikafka.server.raft_core.events import Event
+    from minikafka.server.raft_core.quorum_state import ReplicatedLog
+    from minikafka.server.raft_core.states import EpochState
+    from minikafka.server.raft_core.timeouts import Random
+    from minikafka.server.raft_core.voters import VoterEndpoint, VoterSet, VoterSetHistory
+
+
+class RaftNode:
+    """One node of the quorum, a voter or an observer; `states.py` has its states.
+
+    `random` returns numbers in [0, 1). `listener_name` is the listener that a new voter must have.
+    """
+
+    def __init__(
+        self,
+        *,
+        node_id: int,
+        directory_id: UUID,
+        voter_set_history: VoterSetHistory,
+        election_state: ElectionState,
+        log: ReplicatedLog,
+        random: Random,
+        cluster_id: str | None = None,
+        timeouts: Timeouts | None = None,
+        bootstrap_ids: Sequence[int] = (),
+        own_endpoints: Sequence[VoterEndpoint] = (),
+        listener_name: str = "CONTROLLER",
+        fetch_sizes: FetchSizes | None = None,
+        auto_join: bool = False,
+    ) -> None:
+        self._quorum = QuorumState(
+            node_id=node_id,
+            directory_id=directory_id,
+            cluster_id=cluster_id,
+            voter_set_history=voter_set_history,
+            election_state=election_state,
+            log=log,
+            timeouts=timeouts or Timeouts(),
+            random=random,
+            own_endpoints=own_endpoints,
+            fetch_sizes=fetch_sizes,
+        )
+        self._leader = Leader(self._quorum)
+        self._follower = Follower(self._quorum, bootstrap_ids)
+        self._elections = Elections(self._quorum, self._leader.become_leader)
+        self._vote_handler = VoteHandler(self._quorum)
+        self._voter_changes = VoterChanges(self._quorum, listener_name)
+        self._own_voter = OwnVoter(self._quorum, auto_join=auto_join)
+
+    # --- what the host may read
+
+    @property
+    def node_id(self) -> int:
+        return self._quorum.node_id
+
+    @property
+    def directory_id(self) -> UUID:
+        return self._quorum.directory_id
+
+    @property
+    def state(self) -> EpochState:
+        return self._quorum.state
+
+    @property
+    def epoch(self) -> int:
+        return self._quorum.epoch
+
+    @property
+    def leader_id(self) -> int:
+        """The leader of this epoch, -1 if this node knows none."""
+        return self._quorum.state.leader_id
+
+    @property
+    def is_leader(self) -> bool:
+        return self.leader_state is not None
+
+    @property
+    def leader_state(self) -> LeaderState | None:
+        """None while this node does not lead."""
+        state = self._quorum.state
+        return state if isinstance(state, LeaderState) else None
+
+    @property
+    def voters(self) -> VoterSet:
+        return self._quorum.voters
+
+    @property
+    def kraft_version(self) -> int:
+        return self._quorum.voter_set_history.kraft_version
+
+    def voters_before(self, end_offset: int) -> tuple[int, VoterSet]:
+        """(kraft.version, voters) after all records below `end_offset`."""
+        return self._quorum.voter_set_history.voters_before(end_offset)
+
+    @property
+    def initial_high_watermark(self) -> int:
+        """The first that a leader has told this node, or that it has reached as one; else -1."""
+        return self._quorum.initial_high_watermark
+
+    @property
+    def high_watermark(self) -> int:
+        """-1 while it is unknown: a new leader knows it when a record of its epoch is committed."""
+        state = self.leader_state
+        return self._quorum.high_watermark if state is None else state.high_watermark
+
+    @property
+    def needs_flush(self) -> bool:
+        """Whether the log has records that no `Flushed` has covered."""
+        return self._quorum.flushed_offset < self._quorum.next_offset
+
+    def can_upgrade_kraft_version(self, level: int) -> bool:
+        """Whether `KRaftVersionUpgradeRequested` may follow."""
+        return self._voter_changes.voters_for_upgrade(level) is not None
+
+    def endpoint_of(self, node_id: int) -> tuple[str, int] | None:
+        """(host, port) of another node, from the voter set or from a response that named it."""
+        quorum = self._quorum
+        return quorum.voters.endpoint_of(node_id) or quorum.endpoints.get(node_id)
+
+    # --- steps
+
+    def step(self, event: Event, now_ms: int) -> Effects:
+        """Handle `event` and whatever is due at `now_ms` (monotonic)."""
+        quorum = self._quorum
+        quorum.now_ms = now_ms
+        was_leader = self.is_leader
+        self._handle(event)
+        self._handle_timeouts()
+        if was_leader and not self.is_leader:
+            self._leader.deposed()
+            self._voter_changes.deposed()
+        self._follower.maybe_send_request()
+        self._own_voter.maybe_send_request()
+        return quorum.effects.take(quorum.state.election_state(), self._timer_at_ms())
+
+    def _handle(self, event: Event) -> None:
+        quorum = self._quorum
+        match event:
+            case Started():
+                self._elections.start()
+            case ResignRequested() if isinstance(quorum.state, LeaderState):
+                self._elections.resign(quorum.state)
+            case TimerFired() | ResignRequested():
+                pass
+            case AppendRequested():
+                self._leader.append(event)
+            case Flushed():
+                self._handle_flushed(event)
+            case RequestReceived():
+                self._handle_request(event)
+            case ResponseReceived():
+                self._handle_response(event)
+            case RequestFailed():
+                self._handle_request_failure(event)
+            case SnapshotInstalled() | SnapshotRejected():
+                self._follower.handle_snapshot_outcome(event)
+            case ApiVersionsReceived():
+                self._voter_changes.handle_api_versions(event)
+            case KRaftVersionUpgradeRequested():
+                self._voter_changes.upgrade_kraft_version(event.level)
+            case _:
+                assert_never(event)
+
+    def _handle_flushed(self, event: Flushed) -> None:
+        quorum = self._quorum
+        if event.epoch == quorum.epoch:
+            assert event.end_offset <= quorum.next_offset
+            quorum.flushed_offset = max(quorum.flushed_offset, event.end_offset)
+            self._leader.flushed(event)
+
+    def _handle_request(self, event: RequestReceived) -> None:
+        request, token = event.request, event.token
+        if isinstance(request, VoteRequest):
+            self._vote_handler.handle_vote_request(token, request)
+        elif isinstance(request, BeginQuorumEpochRequest):
+            self._elections.handle_begin_quorum_epoch(token, request)
+        elif isinstance(request, EndQuorumEpochRequest):
+            self._elections.handle_end_quorum_epoch(token, request)
+        elif isinstance(request, FetchSnapshotRequest):
+            self._leader.handle_fetch_snapshot(token, request)
+        elif isinstance(request, AddRaftVoterRequest):
+            self._voter_changes.handle_add_voter(token, request)
+        elif isinstance(request, RemoveRaftVoterRequest):
+            self._voter_changes.handle_remove_voter(token, request)
+        elif isinstance(request, UpdateRaftVoterRequest):
+            self._voter_changes.handle_update_voter(token, request)
+        else:
+            assert isinstance(request, FetchRequest), f"{type(request).__name__} is not raft's"
+            self._leader.handle_fetch(token, request)
+
+    def _handle_response(self, event: ResponseReceived) -> None:
+        request, response = event.request, event.response
+        if isinstance(request, VoteRequest):
+            assert isinstance(response, VoteResponse)
+            self._elections.handle_vote_response(event.node_id, request, response)
+        elif isinstance(request, FetchRequest):
+            assert isinstance(response, FetchResponse)
+            if self._follower.handle_fetch_response(event.node_id, request, response):
+                self._elections.node_has_no_leader(event.node_id)
+        elif isinstance(request, FetchSnapshotRequest):
+            assert isinstance(response, FetchSnapshotResponse)
+            self._follower.handle_fetch_snapshot_response(event.node_id, request, response)
+        elif isinstance(request, (BeginQuorumEpochRequest, EndQuorumEpochRequest)):
+            self._learn_higher_epoch(response)
+        elif isinstance(request, UpdateRaftVoterRequest):
+            assert isinstance(response, UpdateRaftVoterResponse)
+            self._own_voter.handle_update_response(request, response)
+
+    def _learn_higher_epoch(self, response: object) -> None:
+        """From a response to BeginQuorumEpoch or EndQuorumEpoch."""
+        topics = getattr(response, "topics", None)
+        if topics and topics[0].partitions:
+            data = topics[0].partitions[0]
+            if data.leader_epoch > self._quorum.epoch:
+                self._quorum.maybe_transition(data.leader_id, data.leader_epoch)
+
+    def _handle_request_failure(self, event: RequestFailed) -> None:
+        if isinstance(event.request, VoteRequest):
+            self._elections.vote_request_failed(event.node_id, event.request)
+        else:
+            self._follower.request_failed(event.request)
+        if event.refused and event.node_id == self._quorum.state.leader_id:
+            self._elections.leader_refused_connection()
+
+    def _handle_timeouts(self) -> None:
+        quorum = self._quorum
+        state = quorum.state
+        if isinstance(state, LeaderState):
+            is_removed = self._voter_changes.handle_high_watermark(state.high_watermark)
+            self._voter_changes.tick()
+            if not self._leader.tick(state) or is_removed:
+                self._elections.resign(state)
+        elif state.deadline_ms <= quorum.now_ms:
+            self._elections.timed_out()
+
+    def _timer_at_ms(self) -> int | None:
+        state = self._quorum.state
+        if isinstance(state, LeaderState):
+            at_ms = min(self._leader.next_tick_ms(state), self._voter_changes.deadline_ms())
+        else:
+            at_ms = min(state.deadline_ms, self._follower.next_request_ms())
+        return None if at_ms >= NEVER else at_ms

@@ -1,0 +1,75 @@
+"""What a node sends to the leader about its own place among the voters.
+
+- A voter sends UpdateRaftVoter when its record does not have its present endpoints or supported
+  kraft.versions. With kraft.version 0 there is no record: it sends it to every new leader, which
+  needs it for the upgrade to kraft.version 1.
+- With `controller.quorum.auto.join.enable` a controller that is no voter joins them (KIP-1186): it
+  removes the voter that it was with a former directory, then adds itself.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.raft_core.states import FollowerState
+from minikafka.server.raft_core.voter_messages import (
+    add_raft_voter_request,
+    remove_raft_voter_request,
+    update_raft_voter_request,
+)
+
+if TYPE_CHECKING:
+    from minikafka.protocol.messages.update_raft_voter import (
+        UpdateRaftVoterRequest,
+        UpdateRaftVoterResponse,
+    )
+    from minikafka.protocol.types import Message
+    from minikafka.server.raft_core.quorum_state import QuorumState
+
+
+class OwnVoter:
+    """Sends nothing unless the node follows a leader."""
+
+    def __init__(self, quorum: QuorumState, *, auto_join: bool) -> None:
+        self._quorum = quorum
+        self._auto_join = auto_join
+        self._next_request_ms = 0
+        self._updated_epoch = -1
+
+    def maybe_send_request(self) -> None:
+        """Send what is needed, and again after each fetch timeout until it has had an effect."""
+        quorum = self._quorum
+        state = quorum.state
+        is_following = isinstance(state, FollowerState) and state.has_fetched_from_leader
+        if not is_following or not quorum.own_endpoints or quorum.now_ms < self._next_request_ms:
+            return
+        assert isinstance(state, FollowerState)
+        message = self._needed_request(is_caught_up=state.is_caught_up)
+        if message is not None:
+            self._next_request_ms = quorum.now_ms + quorum.timeouts.fetch_timeout_ms
+            quorum.effects.request(state.leader_id, message)
+
+    def _needed_request(self, *, is_caught_up: bool) -> Message | None:
+        quorum = self._quorum
+        voters, own = quorum.voters, quorum.own_voter
+        is_static = quorum.voter_set_history.kraft_version == 0
+        if is_static:
+            needs_update = quorum.node_id in voters and self._updated_epoch != quorum.epoch
+        else:
+            needs_update = quorum.voters_with_own_update() != voters
+        if needs_update:
+            return update_raft_voter_request(quorum.cluster_id, quorum.epoch, own)
+        if is_static or voters.has_replica_key(quorum.key):
+            return None
+        if not self._auto_join or not is_caught_up:  # the leader adds no voter that lags behind
+            return None
+        if quorum.node_id in voters:
+            former = quorum.node_id, voters.directory_of(quorum.node_id)
+            return remove_raft_voter_request(quorum.cluster_id, former)
+        return add_raft_voter_request(quorum.cluster_id, own, quorum.timeouts.request_timeout_ms)
+
+    def handle_update_response(
+        self, request: UpdateRaftVoterRequest, response: UpdateRaftVoterResponse
+    ) -> None:
+        if not response.error_code:
+            self._updated_epoch = request.current_leader_epoch

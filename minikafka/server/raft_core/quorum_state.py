@@ -1,0 +1,266 @@
+"""The state that this node is in, how it moves to another, and where its log ends.
+
+`Elections`, `Follower`, `Leader` and the others share one `QuorumState`: they read it, change it by
+its methods, and leave in `effects` what the host has to do.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+from minikafka.server.raft_core.effects import Committed, Deposed, EffectsBuilder
+from minikafka.server.raft_core.election_state import NOBODY, ElectionState
+from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
+from minikafka.server.raft_core.leader_state import UNKNOWN_OFFSET, LeaderState
+from minikafka.server.raft_core.states import (
+    NOT_VOTED,
+    TRANSITIONS,
+    CandidateState,
+    EpochState,
+    FollowerState,
+    ProspectiveState,
+    ResignedState,
+    UnattachedState,
+    VotedKey,
+)
+from minikafka.server.raft_core.timeouts import FetchSizes
+from minikafka.server.raft_core.voters import KRAFT_VERSIONS, NO_DIRECTORY, Voter
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from uuid import UUID
+
+    from minikafka.server.raft_core.effects import Batch
+    from minikafka.server.raft_core.timeouts import Random, Timeouts
+    from minikafka.server.raft_core.voters import (
+        ReplicaKey,
+        VoterEndpoint,
+        VoterSet,
+        VoterSetHistory,
+    )
+
+
+class ReplicatedLog(Protocol):
+    """The metadata log as it is at the beginning of a step. It is written by effects only."""
+
+    @property
+    def log_start_offset(self) -> int:
+        """The first offset in the log; what was before it is in a snapshot."""
+        ...
+
+    @property
+    def log_end_offset(self) -> int:
+        """The offset that the next record will get."""
+        ...
+
+    @property
+    def last_epoch(self) -> int:
+        """The epoch of the last batch, else of the snapshot before the log, else 0."""
+        ...
+
+    @property
+    def latest_snapshot(self) -> tuple[int, int] | None:
+        """(end offset, epoch) of the newest snapshot of this node."""
+        ...
+
+    def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
+        """(largest epoch in the log that is ≤ `epoch`, its end offset); (-1, log start) if none."""
+        ...
+
+
+class QuorumState:
+    """The part that is shared; `random` returns numbers in [0, 1).
+
+    `next_offset` is where the log ends once this step's writes are done, `flushed_offset` how much
+    of it is on disk. `endpoints` has addresses of leaders that the voter set does not tell.
+    """
+
+    def __init__(
+        self,
+        *,
+        node_id: int,
+        directory_id: UUID,
+        cluster_id: str | None,
+        voter_set_history: VoterSetHistory,
+        election_state: ElectionState,
+        log: ReplicatedLog,
+        timeouts: Timeouts,
+        random: Random,
+        own_endpoints: Sequence[VoterEndpoint] = (),
+        fetch_sizes: FetchSizes | None = None,
+    ) -> None:
+        self.node_id = node_id
+        self.directory_id = directory_id
+        self.cluster_id = cluster_id
+        self.voter_set_history = voter_set_history
+        self.log = log
+        self.timeouts = timeouts
+        self.random = random
+        self.own_endpoints = tuple(own_endpoints)
+        self.fetch_sizes = fetch_sizes or FetchSizes()
+        self.now_ms = 0
+        self.next_offset = log.log_end_offset
+        self.flushed_offset = -1  # what a former process wrote need not be on disk yet
+        self.high_watermark = UNKNOWN_OFFSET
+        self.initial_high_watermark = UNKNOWN_OFFSET
+        self.endpoints: dict[int, tuple[str, int]] = {}
+        self.effects = EffectsBuilder(election_state)
+        self.resigned_epoch = -1
+        """The latest epoch whose leader has resigned: whoever still names it is out of date."""
+        self.state: EpochState = self._initial_state(election_state)
+
+    def _initial_state(self, stored: ElectionState) -> EpochState:
+        # If the file was lost or is old, the node must not go back to an epoch that its log has.
+        if self.log.last_epoch > stored.epoch:
+            return UnattachedState(self.log.last_epoch)
+        if stored.leader_id == self.node_id:
+            return ResignedState(stored.epoch, self.node_id)
+        voted_key = VotedKey(stored.voted_id, stored.voted_directory_id)
+        if voted_key.is_nobody and stored.leader_id != NOBODY:
+            voted_key = VotedKey(stored.leader_id)  # see `voted_key`
+        return UnattachedState(stored.epoch, voted_key)
+
+    # --- this node and the others
+
+    @property
+    def key(self) -> ReplicaKey:
+        return self.node_id, self.directory_id
+
+    def is_own_key(self, voter_id: int, directory_id: UUID) -> bool:
+        """Whether the request is for this replica; an absent id (-1) or directory matches."""
+        is_own_directory = directory_id in (NO_DIRECTORY, self.directory_id)
+        return voter_id in (-1, self.node_id) and is_own_directory
+
+    @property
+    def voters(self) -> VoterSet:
+        return self.voter_set_history.voters
+
+    @property
+    def is_voter(self) -> bool:
+        return self.voters.is_voter(self.node_id, self.directory_id)
+
+    @property
+    def can_become_candidate(self) -> bool:
+        """Whether this node starts an election when there is no leader."""
+        return self.voter_set_history.may_still_be_voter(self.key, self.high_watermark)
+
+    @property
+    def epoch(self) -> int:
+        return self.state.epoch
+
+    @property
+    def committed_end_offset(self) -> int:
+        """Everything below is committed: by the high watermark, or because a snapshot has it."""
+        snapshot = self.log.latest_snapshot
+        return max(self.high_watermark, UNKNOWN_OFFSET if snapshot is None else snapshot[0])
+
+    @property
+    def own_voter(self) -> Voter:
+        """What the voters' record should say of this node."""
+        return Voter(self.node_id, self.directory_id, self.own_endpoints, KRAFT_VERSIONS)
+
+    def voters_with_own_update(self) -> VoterSet:
+        """The voters, with this node's present endpoints if it is one of them by record."""
+        if not self.own_endpoints or not self.voters.has_replica_key(self.key):
+            return self.voters
+        return self.voters.with_voter(self.own_voter)
+
+    def other_voters(self) -> list[ReplicaKey]:
+        return [
+            (voter.node_id, voter.directory_id)
+            for voter in self.voters
+            if voter.node_id != self.node_id
+        ]
+
+    def leader_and_epoch(self) -> LeaderAndEpoch:
+        leader_id = self.state.leader_id
+        endpoint = self.voters.endpoint_of(leader_id) or self.endpoints.get(leader_id)
+        return LeaderAndEpoch(leader_id, self.epoch, endpoint)
+
+    # --- transitions
+
+    def transition_to(self, state: EpochState) -> None:
+        """Change the state; a leader that stops leading tells its host."""
+        before = self.state
+        assert type(state) in TRANSITIONS[type(before)], (
+            f"no transition from {type(before).__name__} to {type(state).__name__}"
+        )
+        assert state.epoch >= before.epoch, "epochs never decrease"
+        self.state = state
+        if isinstance(before, LeaderState):
+            self.effects.apply(Deposed(before.epoch))
+
+    def transition_to_unattached(self, epoch: int, *, timeout_ms: int | None = None) -> None:
+        """Have no leader in `epoch`; a voter starts an election after `timeout_ms` (by default a
+        random election timeout).
+        """
+        if timeout_ms is None:
+            timeout_ms = self.timeouts.random_election_timeout_ms(self.random)
+        voted_key = self.voted_key() if epoch == self.epoch else NOT_VOTED
+        self.transition_to(UnattachedState(epoch, voted_key, self.now_ms + timeout_ms))
+
+    def transition_to_follower(self, leader_id: int, epoch: int) -> None:
+        voted_key = self.voted_key() if epoch == self.epoch else NOT_VOTED
+        deadline_ms = self.now_ms + self.timeouts.random_fetch_timeout_ms(self.random)
+        self.transition_to(FollowerState(epoch, leader_id, voted_key, deadline_ms))
+
+    def voted_key(self) -> VotedKey:
+        """Whom this node has voted for in its epoch. A leader that it has followed counts as voted
+        for, since nobody else may be elected in that epoch.
+        """
+        state = self.state
+        if isinstance(state, (LeaderState, ResignedState)):
+            return VotedKey(self.node_id, self.directory_id)
+        if state.voted_key.is_nobody and state.leader_id != NOBODY:
+            return VotedKey(state.leader_id)
+        return state.voted_key
+
+    def maybe_transition(
+        self, leader_id: int, epoch: int, endpoint: tuple[str, int] | None = None
+    ) -> None:
+        """Follow what another node says of leader (NOBODY if it knows none) and epoch, if it is
+        news: a higher epoch, or the leader of this one.
+        """
+        if leader_id >= 0 and endpoint is not None:
+            self.endpoints[leader_id] = endpoint
+        if leader_id == self.node_id:
+            leader_id = NOBODY  # this node led that epoch before it restarted
+        if epoch > self.epoch:
+            if leader_id >= 0:
+                self.transition_to_follower(leader_id, epoch)
+            else:
+                self.transition_to_unattached(epoch)
+        elif epoch < self.epoch or epoch == self.resigned_epoch:
+            return
+        elif leader_id >= 0 and self._knows_no_leader():
+            self.transition_to_follower(leader_id, epoch)
+
+    def _knows_no_leader(self) -> bool:
+        state = self.state
+        is_electing = isinstance(state, (UnattachedState, ProspectiveState, CandidateState))
+        return is_electing and state.leader_id < 0
+
+    # --- the log
+
+    def append(self, batch: Batch) -> None:
+        assert batch.base_offset == self.next_offset
+        self.effects.append(batch)
+        self.next_offset += batch.record_count
+
+    def truncate(self, end_offset: int) -> None:
+        """Remove what is at `end_offset` and behind it, and the voter sets that were there."""
+        assert end_offset >= self.committed_end_offset, "committed records are never truncated"
+        self.effects.truncate(end_offset)
+        self.next_offset = end_offset
+        self.flushed_offset = min(self.flushed_offset, end_offset)
+        self.voter_set_history.truncate(end_offset)
+
+    def learn_leaders_high_watermark(self, high_watermark: int) -> None:
+        """The first that is known has all below it that was committed before this node started."""
+        if self.initial_high_watermark == UNKNOWN_OFFSET:
+            self.initial_high_watermark = high_watermark
+
+    def update_high_watermark(self, high_watermark: int) -> None:
+        if high_watermark > self.high_watermark:
+            self.high_watermark = high_watermark
+            self.effects.apply(Committed(high_watermark))

@@ -1,0 +1,79 @@
+"""Answers the votes and pre-votes that other nodes ask for."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.server.raft_core.election_messages import vote_response
+from minikafka.server.raft_core.leader_state import LeaderState
+from minikafka.server.raft_core.states import (
+    FollowerState,
+    ProspectiveState,
+    UnattachedState,
+    VotedKey,
+)
+
+if TYPE_CHECKING:
+    from minikafka.protocol.messages.vote import VoteRequest, VoteRequestPartitionData
+    from minikafka.server.raft_core.quorum_state import QuorumState
+
+
+class VoteHandler:
+    """Grants one vote in each epoch; a pre-vote promises nothing."""
+
+    def __init__(self, quorum: QuorumState) -> None:
+        self._quorum = quorum
+
+    def handle_vote_request(self, token: object, request: VoteRequest) -> None:
+        """Another node asks for a vote or a pre-vote."""
+        quorum = self._quorum
+        asked = request.topics[0].partitions[0]
+        error = self._vote_request_error(request)
+        if not error and asked.replica_epoch < quorum.epoch:
+            error = ErrorCode.FENCED_LEADER_EPOCH
+        if error:
+            quorum.effects.respond(token, vote_response(quorum.leader_and_epoch(), error))
+            return
+        if asked.replica_epoch > quorum.epoch:
+            quorum.transition_to_unattached(asked.replica_epoch)
+        granted = self._would_grant_vote(asked) if asked.pre_vote else self._grant_vote(asked)
+        response = vote_response(quorum.leader_and_epoch(), granted=granted)
+        quorum.effects.respond(token, response)
+
+    def _vote_request_error(self, request: VoteRequest) -> ErrorCode:
+        asked = request.topics[0].partitions[0]
+        epoch_limit = asked.replica_epoch + (1 if asked.pre_vote else 0)
+        if asked.last_offset < 0 or not 0 <= asked.last_offset_epoch < max(epoch_limit, 1):
+            return ErrorCode.INVALID_REQUEST
+        if not self._quorum.is_own_key(request.voter_id, asked.voter_directory_id):
+            return ErrorCode.INVALID_VOTER_KEY
+        return ErrorCode.NONE
+
+    def _would_grant_vote(self, asked: VoteRequestPartitionData) -> bool:
+        """The answer to a pre-vote, which promises nothing."""
+        state = self._quorum.state
+        if isinstance(state, LeaderState):
+            return False
+        if isinstance(state, FollowerState) and state.has_live_leader:
+            return False
+        return self._is_log_up_to_date(asked)
+
+    def _grant_vote(self, asked: VoteRequestPartitionData) -> bool:
+        quorum = self._quorum
+        state = quorum.state
+        if not isinstance(state, (UnattachedState, ProspectiveState)) or state.leader_id >= 0:
+            return False
+        if state.voted_key.matches(asked.replica_id, asked.replica_directory_id):
+            return True
+        if not state.voted_key.is_nobody or not self._is_log_up_to_date(asked):
+            return False
+        voted_key = VotedKey(asked.replica_id, asked.replica_directory_id)
+        deadline_ms = quorum.now_ms + quorum.timeouts.random_election_timeout_ms(quorum.random)
+        quorum.transition_to(UnattachedState(quorum.epoch, voted_key, deadline_ms))
+        return True
+
+    def _is_log_up_to_date(self, asked: VoteRequestPartitionData) -> bool:
+        """Whether the candidate's log has at least what this node's has (Raft §5.4.1)."""
+        log = self._quorum.log
+        return (asked.last_offset_epoch, asked.last_offset) >= (log.last_epoch, log.log_end_offset)

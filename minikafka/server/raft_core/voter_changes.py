@@ -1,0 +1,329 @@
+"""The leader adds, removes and updates voters (KIP-853), and upgrades kraft.version to 1.
+
+A change is a KRaftVoters record, whose set is in force as soon as it is appended. Consecutive sets
+must therefore have a majority in common: they differ by one voter, and a change is accepted only
+when the last one and a record of this epoch are committed. Otherwise the new set could be based on
+one of a former leader that is truncated later.
+
+A new voter must have caught up with the log, or commits would wait until it has.
+"""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64encode
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
+from minikafka.protocol.messages.remove_raft_voter import (
+    RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
+)
+from minikafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
+from minikafka.server.raft_core.control_records import kraft_version_record, voters_record
+from minikafka.server.raft_core.effects import ControlBatch, SendApiVersions
+from minikafka.server.raft_core.events import ApiVersionsReceived
+from minikafka.server.raft_core.leader_state import UNKNOWN_MS, UNKNOWN_OFFSET, LeaderState
+from minikafka.server.raft_core.timeouts import NEVER
+from minikafka.server.raft_core.voter_messages import update_raft_voter_response
+from minikafka.server.raft_core.voters import NO_DIRECTORY, Voter, VoterSet
+
+if TYPE_CHECKING:
+    from minikafka.server.raft_core.quorum_state import QuorumState
+    from minikafka.server.raft_core.voters import ReplicaKey
+
+# Error messages are those of Apache Kafka, word for word.
+_NOT_SUPPORTED: Final = "Cluster doesn't support {} voter because the kraft.version feature is {}"
+_PREVIOUS: Final = "Request timed out waiting for leader to handle previous voter change request"
+_NO_HIGH_WATERMARK: Final = (
+    "Request timed out waiting for leader to establish HWM and fence previous voter changes"
+)
+
+
+class _PendingChange:
+    """`offset` is that of its record, UNKNOWN_OFFSET until it is appended."""
+
+    __slots__ = ("deadline_ms", "offset", "request", "token")
+
+    def __init__(
+        self,
+        token: object | None,
+        request: AddRaftVoterRequest | RemoveRaftVoterRequest,
+        deadline_ms: int,
+    ) -> None:
+        self.token = token
+        self.request = request
+        self.deadline_ms = deadline_ms
+        self.offset = UNKNOWN_OFFSET
+
+
+class VoterChanges:
+    """Accepts one change at a time, and none while the node does not lead."""
+
+    def __init__(self, quorum: QuorumState, listener_name: str) -> None:
+        self._quorum = quorum
+        self._listener_name = listener_name
+        self._pending: _PendingChange | None = None
+
+    # --- adding
+
+    def handle_add_voter(self, token: object, request: AddRaftVoterRequest) -> None:
+        """Check the request, then ask the new voter for its supported kraft.version."""
+        quorum = self._quorum
+        key = (request.voter_id, request.voter_directory_id)
+        endpoint = next((e for e in request.listeners if e.name == self._listener_name), None)
+        if not isinstance(quorum.state, LeaderState):
+            refusal = ErrorCode.NOT_LEADER_OR_FOLLOWER, ""
+        elif request.voter_id < 0 or request.voter_directory_id == NO_DIRECTORY:
+            text = "Add voter request didn't include a valid voter"
+            refusal = ErrorCode.INVALID_REQUEST, text
+        elif endpoint is None:
+            refusal = (
+                ErrorCode.INVALID_REQUEST,
+                f"Add voter request didn't include the endpoint ({_endpoints(request)}) for the "
+                f"default listener ListenerName({self._listener_name})",
+            )
+        else:
+            refusal = self._refusal(quorum.state, "adding")
+            if not refusal[0] and request.voter_id in quorum.voters:
+                refusal = (
+                    ErrorCode.DUPLICATE_VOTER,
+                    f"The voter id for {_replica_key(key)} is already part of the set of voters "
+                    f"{_replica_keys(quorum.voters)}.",
+                )
+        if refusal[0]:
+            quorum.effects.respond(token, _response(request, *refusal))
+            return
+        assert endpoint is not None, "one that is missing was refused"
+        self._pending = _PendingChange(
+            token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms
+        )
+        quorum.effects.send(SendApiVersions(request.voter_id, endpoint.host, endpoint.port))
+
+    def handle_api_versions(self, event: ApiVersionsReceived) -> None:
+        """Append the new voter set, if the voter supports the kraft.version and has caught up."""
+        quorum, pending = self._quorum, self._pending
+        if pending is None or pending.offset >= 0 or not isinstance(quorum.state, LeaderState):
+            return
+        request = pending.request
+        if not isinstance(request, AddRaftVoterRequest) or request.voter_id != event.voter_id:
+            return
+        key = (request.voter_id, request.voter_directory_id)
+        version = quorum.voter_set_history.kraft_version
+        supported = event.kraft_versions
+        if supported is None:
+            text = (
+                "Aborted add voter operation for since API_VERSIONS returned an error "
+                "BROKER_NOT_AVAILABLE"
+            )
+            self._finish(ErrorCode.REQUEST_TIMED_OUT, text)
+        elif not supported[0] <= version <= supported[1]:
+            text = (
+                f"Aborted add voter operation for {_replica_key(key)} since the kraft.version "
+                f"range (min: {supported[0]}, max: {supported[1]}) doesn't support the finalized "
+                f"version {version}"
+            )
+            self._finish(ErrorCode.INVALID_REQUEST, text)
+        elif not self._is_caught_up(quorum.state, key):
+            text = f"Aborted add voter operation for {_replica_key(key)} since it is lagging behind"
+            self._finish(ErrorCode.REQUEST_TIMED_OUT, text)
+        else:
+            endpoints = [(e.name, e.host, e.port) for e in request.listeners]
+            voter = Voter(key[0], key[1], endpoints, supported)
+            self._append(pending, VoterSet([*quorum.voters, voter]))
+            if not request.ack_when_committed:
+                self._finish(ErrorCode.NONE, None)
+
+    def _is_caught_up(self, state: LeaderState, key: ReplicaKey) -> bool:
+        replica = state.replica_states.get(key)
+        if replica is None or replica.last_caught_up_ms == UNKNOWN_MS:
+            return False
+        timeout_ms = self._quorum.timeouts.check_quorum_timeout_ms
+        return self._quorum.now_ms - replica.last_caught_up_ms <= timeout_ms
+
+    # --- removing
+
+    def handle_remove_voter(self, token: object, request: RemoveRaftVoterRequest) -> None:
+        """Append the set without the voter. A leader that removes itself leads until the commit."""
+        quorum = self._quorum
+        key = (request.voter_id, request.voter_directory_id)
+        if not isinstance(quorum.state, LeaderState):
+            refusal = ErrorCode.NOT_LEADER_OR_FOLLOWER, ""
+        elif request.voter_id < 0 or request.voter_directory_id == NO_DIRECTORY:
+            text = "Remove voter request didn't include a valid voter"
+            refusal = ErrorCode.INVALID_REQUEST, text
+        else:
+            refusal = self._refusal(quorum.state, "removing")
+            if not refusal[0] and quorum.voters.is_only_voter(*key):
+                refusal = ErrorCode.INVALID_REQUEST, "Cannot remove the last voter"
+            elif not refusal[0] and not quorum.voters.has_replica_key(key):
+                refusal = (
+                    ErrorCode.VOTER_NOT_FOUND,
+                    f"Cannot remove voter {_replica_key(key)} from the set of voters "
+                    f"{_replica_keys(quorum.voters)}",
+                )
+        if refusal[0]:
+            quorum.effects.respond(token, _response(request, *refusal))
+            return
+        pending = _PendingChange(token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms)
+        self._pending = pending
+        remaining = [voter for voter in quorum.voters if voter.node_id != request.voter_id]
+        self._append(pending, VoterSet(remaining))
+
+    # --- updating
+
+    def handle_update_voter(self, token: object, request: UpdateRaftVoterRequest) -> None:
+        """A voter has other endpoints, or supports other versions, than its record says."""
+        quorum = self._quorum
+        error = self._update_error(request)
+        if not error:
+            feature = request.kraft_version_feature
+            updated = Voter(
+                request.voter_id,
+                request.voter_directory_id,
+                [(e.name, e.host, e.port) for e in request.listeners],
+                (feature.min_supported_version, feature.max_supported_version),
+            )
+            assert isinstance(quorum.state, LeaderState), "else there was an error"
+            voters = quorum.voters.with_voter(updated)
+            if quorum.voter_set_history.kraft_version == 0:
+                quorum.state.updated_voters[updated.node_id] = updated
+            elif voters != quorum.voters:
+                self._append(None, voters)
+        quorum.effects.respond(token, update_raft_voter_response(quorum.leader_and_epoch(), error))
+
+    def _update_error(self, request: UpdateRaftVoterRequest) -> ErrorCode:
+        quorum, feature = self._quorum, request.kraft_version_feature
+        version = quorum.voter_set_history.kraft_version
+        if request.cluster_id is not None and quorum.cluster_id not in (None, request.cluster_id):
+            return ErrorCode.INCONSISTENT_CLUSTER_ID
+        if request.current_leader_epoch < quorum.epoch:
+            return ErrorCode.FENCED_LEADER_EPOCH
+        if request.current_leader_epoch > quorum.epoch:
+            return ErrorCode.UNKNOWN_LEADER_EPOCH
+        if not isinstance(quorum.state, LeaderState):
+            return ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if request.voter_id < 0 or request.voter_directory_id == NO_DIRECTORY:
+            return ErrorCode.INVALID_REQUEST
+        if all(e.name != self._listener_name for e in request.listeners):
+            return ErrorCode.INVALID_REQUEST
+        if not feature.min_supported_version <= version <= feature.max_supported_version:
+            return ErrorCode.INVALID_REQUEST
+        if version == 0:
+            # Static voters: nothing is appended, so no other change need be committed before.
+            return (
+                ErrorCode.NONE if request.voter_id in quorum.voters else ErrorCode.VOTER_NOT_FOUND
+            )
+        refusal, _ = self._refusal(quorum.state, "updating")
+        if refusal:
+            return refusal
+        key = (request.voter_id, request.voter_directory_id)
+        return ErrorCode.NONE if quorum.voters.has_replica_key(key) else ErrorCode.VOTER_NOT_FOUND
+
+    # --- kraft.version 0 → 1: static voters become records
+
+    def voters_for_upgrade(self, level: int) -> VoterSet | None:
+        """The voters with endpoints and directory ids. None unless this node leads, and each voter
+        has sent UpdateRaftVoter in this epoch and supports kraft.version `level`.
+        """
+        quorum = self._quorum
+        state = quorum.state
+        if not isinstance(state, LeaderState):
+            return None
+        updated = state.updated_voters | {quorum.node_id: quorum.own_voter}
+        voters = VoterSet(updated[node_id] for node_id in quorum.voters.ids if node_id in updated)
+        can_upgrade = len(voters) == len(quorum.voters) and all(
+            v.endpoints and v.kraft_versions[0] <= level <= v.kraft_versions[1] for v in voters
+        )
+        return voters if can_upgrade else None
+
+    def upgrade_kraft_version(self, level: int) -> None:
+        """Append kraft.version and the voters in one batch. The voters stay the same, so no other
+        change need be committed before.
+        """
+        quorum = self._quorum
+        voters = self.voters_for_upgrade(level)
+        assert voters is not None, "the host has asked before"
+        offset = quorum.next_offset
+        records = (kraft_version_record(level), voters_record(voters))
+        quorum.append(ControlBatch(records, offset, quorum.epoch))
+        quorum.voter_set_history.add(offset + 1, voters, level)
+
+    # --- one at a time
+
+    def _refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
+        """Why no voter can be changed now; (NONE, "") if one can."""
+        history, high_watermark = self._quorum.voter_set_history, state.high_watermark
+        if self._pending is not None:
+            return ErrorCode.REQUEST_TIMED_OUT, _PREVIOUS
+        if high_watermark == UNKNOWN_OFFSET:
+            return ErrorCode.REQUEST_TIMED_OUT, _NO_HIGH_WATERMARK
+        if history.kraft_version == 0:
+            return ErrorCode.UNSUPPORTED_VERSION, _NOT_SUPPORTED.format(what, 0)
+        if history.offset >= high_watermark:
+            return (
+                ErrorCode.REQUEST_TIMED_OUT,
+                "Request timed out waiting for voters to commit the latest voter change at "
+                f"{history.offset} with HWM {high_watermark}",
+            )
+        return ErrorCode.NONE, ""
+
+    def _append(self, pending: _PendingChange | None, voters: VoterSet) -> None:
+        """Append the new voter set, which is in force at once."""
+        quorum = self._quorum
+        offset = quorum.next_offset
+        quorum.append(ControlBatch((voters_record(voters),), offset, quorum.epoch))
+        quorum.voter_set_history.add(offset, voters, None)
+        if pending is not None:
+            pending.offset = offset
+
+    def handle_high_watermark(self, high_watermark: int) -> bool:
+        """Respond when the change is committed. True if this leader has thereby been removed from
+        the voters, and must resign.
+        """
+        pending = self._pending
+        if pending is not None and 0 <= pending.offset < high_watermark:
+            self._finish(ErrorCode.NONE, None)
+        return not self._quorum.is_voter and self._quorum.voter_set_history.offset < high_watermark
+
+    def deadline_ms(self) -> int:
+        return NEVER if self._pending is None else self._pending.deadline_ms
+
+    def tick(self) -> None:
+        """Respond after the request timeout; the change may still be committed later."""
+        if self._quorum.now_ms >= self.deadline_ms():
+            self._finish(ErrorCode.REQUEST_TIMED_OUT, ErrorCode.REQUEST_TIMED_OUT.message)
+
+    def deposed(self) -> None:
+        if self._pending is not None:
+            code = ErrorCode.NOT_LEADER_OR_FOLLOWER
+            self._finish(code, code.message)
+
+    def _finish(self, error: ErrorCode, text: str | None) -> None:
+        pending = self._pending
+        assert pending is not None
+        self._pending = None
+        self._quorum.effects.respond(pending.token, _response(pending.request, error, text))
+
+
+def _response(
+    request: AddRaftVoterRequest | RemoveRaftVoterRequest, error: ErrorCode, text: str | None
+) -> AddRaftVoterResponse | RemoveRaftVoterResponse:
+    if isinstance(request, AddRaftVoterRequest):
+        return AddRaftVoterResponse(error_code=error, error_message=text)
+    return RemoveRaftVoterResponse(error_code=error, error_message=text)
+
+
+def _endpoints(request: AddRaftVoterRequest) -> str:
+    """In the notation of Apache Kafka's messages, as the next two."""
+    listed = [f"ListenerName({e.name})={e.host}/<unresolved>:{e.port}" for e in request.listeners]
+    return f"Endpoints(endpoints={{{', '.join(listed)}}})"
+
+
+def _replica_key(key: ReplicaKey) -> str:
+    directory = urlsafe_b64encode(key[1].bytes).decode().rstrip("=")
+    return f"ReplicaKey(id={key[0]}, directoryId={directory})"
+
+
+def _replica_keys(voters: VoterSet) -> str:
+    return f"[{', '.join(_replica_key((voter.node_id, voter.directory_id)) for voter in voters)}]"

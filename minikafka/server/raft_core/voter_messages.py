@@ -1,0 +1,71 @@
+"""AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter (KIP-853)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages import add_raft_voter, remove_raft_voter, update_raft_voter
+
+if TYPE_CHECKING:
+    from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
+    from minikafka.server.raft_core.voters import ReplicaKey, Voter
+
+
+def update_raft_voter_request(
+    cluster_id: str | None, epoch: int, voter: Voter
+) -> update_raft_voter.UpdateRaftVoterRequest:
+    """Tell the leader the present endpoints and supported kraft.versions of this voter."""
+    lowest, highest = voter.kraft_versions
+    return update_raft_voter.UpdateRaftVoterRequest(
+        cluster_id=cluster_id,
+        current_leader_epoch=epoch,
+        voter_id=voter.node_id,
+        voter_directory_id=voter.directory_id,
+        listeners=[
+            update_raft_voter.Listener(name=name, host=host, port=port)
+            for name, host, port in voter.endpoints
+        ],
+        kraft_version_feature=update_raft_voter.KRaftVersionFeature(
+            min_supported_version=lowest, max_supported_version=highest
+        ),
+    )
+
+
+def add_raft_voter_request(
+    cluster_id: str | None, voter: Voter, timeout_ms: int
+) -> add_raft_voter.AddRaftVoterRequest:
+    """Ask to become a voter; the leader need not wait for the commit, which the sender will see."""
+    return add_raft_voter.AddRaftVoterRequest(
+        cluster_id=cluster_id,
+        timeout_ms=timeout_ms,
+        voter_id=voter.node_id,
+        voter_directory_id=voter.directory_id,
+        listeners=[
+            add_raft_voter.Listener(name=name, host=host, port=port)
+            for name, host, port in voter.endpoints
+        ],
+        ack_when_committed=False,
+    )
+
+
+def remove_raft_voter_request(
+    cluster_id: str | None, voter: ReplicaKey
+) -> remove_raft_voter.RemoveRaftVoterRequest:
+    """Ask to remove `voter` from the voters."""
+    node_id, directory_id = voter
+    return remove_raft_voter.RemoveRaftVoterRequest(
+        cluster_id=cluster_id, voter_id=node_id, voter_directory_id=directory_id
+    )
+
+
+def update_raft_voter_response(
+    leader: LeaderAndEpoch, error: ErrorCode = ErrorCode.NONE
+) -> update_raft_voter.UpdateRaftVoterResponse:
+    host, port = leader.endpoint or ("", 0)
+    return update_raft_voter.UpdateRaftVoterResponse(
+        error_code=error,
+        current_leader=update_raft_voter.CurrentLeader(
+            leader_id=leader.leader_id, leader_epoch=leader.epoch, host=host, port=port
+        ),
+    )

@@ -1,0 +1,123 @@
+"""Reads `__cluster_metadata-0`: its batches, decoded, and its newest snapshot."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+from uuid import UUID
+
+from minikafka.protocol.metadata_records import decode_record
+from minikafka.protocol.records.raft.kraft_version_record import KRaftVersionRecord
+from minikafka.protocol.records.raft.voters_record import VotersRecord
+from minikafka.records.batch import walk
+from minikafka.records.record import decode_records
+from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.topic_names import METADATA_TOPIC
+from minikafka.server.raft_core.control_records import decode_control_record, voter_set_of
+from minikafka.server.raft_core.snapshots import Snapshot, parse_snapshot_name, snapshot_name
+from minikafka.server.settings.topic import TopicSettings
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.protocol.types import Buffer
+    from minikafka.records.batch import BatchHeader
+    from minikafka.runtime.disk import Disk
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.raft_core.voters import VoterSet
+    from minikafka.server.settings.broker import BrokerSettings
+
+METADATA_TOPIC_ID = UUID(int=1)
+_READ_BYTES = 1 << 20
+
+
+class MetadataBatch(NamedTuple):
+    """One batch: metadata records, or control records of the quorum.
+
+    `records` is None for a control batch; `kraft_version` and `voters` are what it has set.
+    """
+
+    records: list[MetadataRecord] | None
+    last_offset: int
+    epoch: int
+    wall_ms: int
+    kraft_version: int | None = None
+    voters: VoterSet | None = None
+
+
+def open_metadata_log(
+    settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
+) -> PartitionLog:
+    """The log of the metadata topic, made if it is not there; always checked from its start.
+
+    CorruptLogError for damage before the offset `keep_below`.
+    """
+    disk.mkdir(directory, parents=True)
+    identity = f"{directory}/{PARTITION_METADATA}"
+    # Not read here, but Apache Kafka does not start without it.
+    if not disk.exists(identity) or not disk.read_bytes(identity):
+        disk.replace(identity, encode_partition_metadata(METADATA_TOPIC_ID))
+    return PartitionLog.open(
+        disk,
+        directory,
+        topic=METADATA_TOPIC,
+        partition=0,
+        settings=TopicSettings.for_metadata_log(settings),
+        wall_ms=wall_ms,
+        clean=False,
+        keep_below=keep_below,
+        producer_expiration_ms=settings.producer_id_expiration_ms,
+    )
+
+
+def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
+    """Every batch from the one that begins at `offset` to the log's present end."""
+    end_offset = log.log_end_offset
+    while offset < end_offset:
+        found = log.read(offset, _READ_BYTES, max_offset=end_offset, min_one_batch=True)
+        assert found.region is not None, "the log has no holes"
+        try:
+            data = found.region.read(0, found.size)
+        finally:
+            found.region.release()
+        for batch in decode_batches(data):
+            yield batch
+            offset = batch.last_offset + 1
+
+
+def decode_batches(data: Buffer) -> Iterator[MetadataBatch]:
+    """The whole batches that `data` begins with."""
+    view = memoryview(data)
+    for position, header in walk(data):
+        yield _decode(header, view[position : position + header.size_bytes])
+
+
+def newest_snapshot(disk: Disk, directory: str) -> tuple[int, int, Snapshot] | None:
+    """(end offset, epoch, content) of the newest readable snapshot; None if there is none."""
+    names = [parse_snapshot_name(name) for name in disk.listdir(directory)]
+    for end_offset, epoch in sorted((found for found in names if found), reverse=True):
+        path = f"{directory}/{snapshot_name(end_offset, epoch)}"
+        try:
+            return end_offset, epoch, Snapshot.decode(disk.read_bytes(path))
+        except ValueError:
+            # Not written to the end; the one before it and the log have the same records.
+            continue
+    return None
+
+
+def _decode(header: BatchHeader, batch: memoryview) -> MetadataBatch:
+    decoded = decode_records(batch)
+    read = MetadataBatch(
+        None, header.last_offset, header.partition_leader_epoch, header.max_timestamp
+    )
+    if not header.is_control:
+        records = [decode_record(record.value or b"")[0] for record in decoded]
+        return read._replace(records=records)
+    for record in decoded:
+        control = decode_control_record(record.key or b"", record.value or b"")
+        message = None if control is None else control[1]
+        if isinstance(message, KRaftVersionRecord):
+            read = read._replace(kraft_version=message.kraft_version)
+        elif isinstance(message, VotersRecord):
+            read = read._replace(voters=voter_set_of(message))
+    return read

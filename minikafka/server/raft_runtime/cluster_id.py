@@ -1,0 +1,93 @@
+"""Finds the cluster id for an empty directory when none is given (Kafka requires its user to).
+
+- A sole voter makes up an id and creates a new cluster.
+- Otherwise the other controllers are asked (DescribeCluster).
+- If none answers, the voters of a static quorum derive the id from `controller.quorum.voters`: the
+  same on all of them, so that voters that start together on empty disks agree.
+- Everybody else waits until a controller answers: brokers, and nodes of a dynamic quorum.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+from uuid import UUID, uuid5
+
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.messages.describe_cluster import (
+    DescribeClusterRequest,
+    DescribeClusterResponse,
+)
+from minikafka.server.log.checkpoints import uuid_text
+from minikafka.server.settings.keys.listeners import parse_host_and_port
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from minikafka.server.security.channel_builder import ChannelBuilder
+    from minikafka.server.settings.broker import BrokerSettings
+    from minikafka.server.settings.keys.quorum import Voter
+
+_LOG = logging.getLogger("minikafka.storage")
+
+_VOTERS_NAMESPACE = UUID("6e2f1f0e-6f3b-5d0b-9b5f-6b3a5d8f7c11")
+_CONTROLLERS = 2
+_ANSWER_S = 2.0
+_RETRY_S = 0.5
+
+
+async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> str:
+    """The id of the cluster that this node is to be a part of; for an empty disk."""
+    voters = settings.controller_quorum_voters
+    addresses = _controllers(settings)
+    is_waiting = False
+    while True:
+        found = await _first_answer(builder, addresses, str(settings.node_id))
+        if found is not None:
+            return found
+        if any(voter.id == settings.node_id for voter in voters):
+            return derived_cluster_id(voters)
+        if not is_waiting:
+            is_waiting = True
+            asked = ", ".join(f"{host}:{port}" for host, port in addresses)
+            _LOG.warning("waiting for a controller, which knows the cluster id: %s", asked)
+        await asyncio.sleep(_RETRY_S)
+
+
+def derived_cluster_id(voters: Sequence[Voter]) -> str:
+    """The same id on all nodes with these voters, in whatever order they are configured."""
+    text = ",".join(f"{voter.id}@{voter.host}:{voter.port}" for voter in sorted(voters))
+    return uuid_text(uuid5(_VOTERS_NAMESPACE, text))
+
+
+def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
+    """(host, port) of the other controllers that the settings name."""
+    voters = settings.controller_quorum_voters
+    if voters:
+        return [(voter.host, voter.port) for voter in voters if voter.id != settings.node_id]
+    parsed = map(parse_host_and_port, settings.controller_quorum_bootstrap_servers)
+    return [address for address in parsed if address is not None]
+
+
+async def _first_answer(
+    builder: ChannelBuilder, addresses: Sequence[tuple[str, int]], client_id: str
+) -> str | None:
+    for host, port in addresses:
+        try:
+            found = await _ask(builder, host, port, client_id)
+            if found is not None:
+                return found
+        except ChannelError as error:
+            _LOG.debug("%s", error)
+    return None
+
+
+async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
+    channel = await builder.open(host, port, client_id=client_id, timeout_s=_ANSWER_S)
+    try:
+        request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
+        answer = await channel.call(request, DescribeClusterResponse, _ANSWER_S)
+    finally:
+        channel.close()
+    return None if answer.error_code else answer.cluster_id

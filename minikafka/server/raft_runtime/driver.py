@@ -1,0 +1,350 @@
+"""Steps the raft state machine and carries out its effects (Kafka's KafkaRaftClientDriver).
+
+    requests ──┐                     ┌─ persist: quorum-state, log, chunks of snapshots
+    responses ─┼─► queue ─► RaftNode ├─ send: requests (`peers`), responses (`request_handler`)
+    timer ─────┘                     └─ apply: elected, deposed, committed (`manager`)
+
+The log is flushed in the background: what is appended while an fsync runs shares the next one.
+`flush` returns the end of what is on disk at that moment, truncations included, so `Flushed` is
+true for the present epoch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.tasks import fail_with
+from minikafka.server.raft_core.effects import Request, SendApiVersions
+from minikafka.server.raft_core.events import (
+    Flushed,
+    RequestFailed,
+    ResponseReceived,
+    SnapshotInstalled,
+    SnapshotRejected,
+    Started,
+    TimerFired,
+)
+from minikafka.server.raft_runtime.history_check import (
+    HistoryCheck,
+    HistoryConflictError,
+    explain_conflict,
+)
+from minikafka.server.raft_runtime.peers import QuorumPeers
+from minikafka.server.raft_runtime.replay import image_of_snapshot
+from minikafka.server.raft_runtime.request_handler import RaftRequestHandler
+from minikafka.server.raft_runtime.storage import StorageError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Iterator
+
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.raft_core.effects import Apply, Effects, Persist, SnapshotChunk
+    from minikafka.server.raft_core.events import Event
+    from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_core.snapshots import Snapshot
+    from minikafka.server.raft_runtime.log import RaftLog
+    from minikafka.server.raft_runtime.replay import MetadataReplay
+    from minikafka.server.raft_runtime.traffic import QuorumTraffic
+    from minikafka.server.security.channel_builder import ChannelBuilder
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+QUORUM_TASK = "metadata quorum"
+"""How the names of those tasks end without which this node cannot go on."""
+
+
+class RaftDriver:
+    """Runs one machine on its log. `apply` is called with its `Apply` effects in order, `on_load`
+    with what has changed when a snapshot has replaced the log, `on_step` after each step, `on_end`
+    once.
+
+    Tasks that fail (an OSError of the log, a leader's log that this version cannot read, a
+    quorum with another history) end it.
+    """
+
+    def __init__(
+        self,
+        *,
+        node: RaftNode,
+        log: RaftLog,
+        replay: MetadataReplay,
+        cluster_id: str,
+        address_of: Callable[[int], tuple[str, int] | None],
+        channel_builder: ChannelBuilder,
+        request_timeout_s: float,
+        scope: Scope,
+        traffic: QuorumTraffic,
+        apply: Callable[[Apply], None],
+        on_load: Callable[[MetadataDelta], None],
+        on_step: Callable[[], None],
+        on_end: Callable[[], None],
+    ) -> None:
+        self._node = node
+        self._log = log
+        self._replay = replay
+        self._cluster_id = cluster_id
+        self._scope = scope
+        self._traffic = traffic
+        self._apply = apply
+        self._on_load = on_load
+        self._on_step = on_step
+        self._on_end = on_end
+        self._loop = asyncio.get_running_loop()
+        self._events: deque[Event] = deque()
+        self._refused_by: set[int] = set()
+        self._strangers: dict[int, int] = {}  # what was committed when each last denied the cluster
+        self._has_events = asyncio.Event()
+        self._to_apply: deque[Apply] = deque()
+        self._is_applying = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at_ms = 0
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self.is_open = True
+        self._address_of = address_of
+        self._channel_builder = channel_builder
+        self._request_timeout_s = request_timeout_s
+        self._connected_peers: QuorumPeers | None = None
+        self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
+        self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
+
+    # -- life -------------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        """Take part; a sole voter leads on return."""
+        self.step(Started())
+        self._spawn(self._run(), "step")
+
+    def end(self) -> None:
+        """Leave the quorum: nothing more is sent, and no request is answered."""
+        if self.is_open:
+            self.is_open = False
+            self._schedule_timer(None)
+            if self._connected_peers is not None:
+                self._connected_peers.close()
+            self.request_handler.close()
+            self._on_end()
+
+    async def stop(self) -> None:
+        """End, and wait until what is being flushed is on disk."""
+        self.end()
+        for what, task in self._tasks.items():
+            if what != "flush":
+                task.cancel()
+        if self._tasks:
+            await asyncio.wait(list(self._tasks.values()))
+
+    @contextmanager
+    def failing_on_storage_error(self) -> Iterator[None]:
+        """After an OSError the log lacks what the machine has taken as appended: the node ends."""
+        try:
+            yield
+        except OSError as error:
+            self.end()
+            self._spawn(fail_with(error), "append")
+            raise
+
+    @contextmanager
+    def _failing_on_conflict(self) -> Iterator[None]:
+        """The node ends with a StorageError that says what to do, rather than give up metadata."""
+        try:
+            yield
+        except HistoryConflictError as conflict:
+            self.end()
+            text = explain_conflict(str(conflict), self._replay.image_at(self._log.log_end_offset))
+            self._log.committed.note_conflict(text)
+            raise StorageError(f"{self._log.directory}: {text}") from None
+
+    def describe_peer(self, node_id: int) -> str:
+        """Where another node is, and what became of the last request to it."""
+        name = f"node {node_id}" if node_id >= 0 else "the controller"
+        address = self._address_of(node_id)
+        if address is None:
+            return f"{name} has no known address"
+        failure = self._peers.failures.get(node_id, "has not answered") or "answers"
+        return f"{name} at {address[0]}:{address[1]} ({failure})"
+
+    # -- events -----------------------------------------------------------------------------------
+
+    def enqueue(self, event: Event) -> None:
+        """Have a supervised task step the machine with this event."""
+        self._events.append(event)
+        self._has_events.set()
+
+    async def _run(self) -> None:
+        try:
+            while True:
+                self._has_events.clear()
+                while self._events and self.is_open:
+                    if (event := self._checked(self._events.popleft())) is not None:
+                        self.step(event)
+                await self._has_events.wait()
+        finally:
+            self.end()
+
+    def _checked(self, event: Event) -> Event | None:
+        """What the machine gets of an event; raises what this node cannot go on with."""
+        if not isinstance(event, (ResponseReceived, RequestFailed)):
+            return event
+        with self._failing_on_conflict():
+            if isinstance(event, ResponseReceived):
+                self._require_same_cluster(event)
+                self._require_cluster_action(event)
+            return self._history.receive(event)
+
+    def _require_same_cluster(self, event: ResponseReceived) -> None:
+        """Of nodes with different cluster ids, those end that can have no majority."""
+        strangers, voters = self._strangers, self._node.voters
+        if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
+            strangers.pop(event.node_id, None)
+            return
+        evidence = (
+            f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
+            "quorum does not"
+        )
+        if event.node_id not in strangers:
+            _LOG.error("%s", evidence)
+        committed = strangers[event.node_id] = self._history.committed.end_offset
+        if sum(strangers.get(voter) != committed for voter in voters.ids) >= voters.majority:
+            return
+        if committed:
+            raise HistoryConflictError(f"{evidence} (give empty nodes that id: --cluster-id)")
+        raise StorageError(f"{self._log.directory}: {evidence}.")
+
+    def _require_cluster_action(self, event: ResponseReceived) -> None:
+        """A node that is refused does not start; one that runs waits for its right to return."""
+        code = getattr(event.response, "error_code", 0)
+        if code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            self._refused_by.discard(event.node_id)
+            return
+        reason = (
+            "a controller refuses this node: its principal on the controllers' listener must be "
+            "in super.users there, or have CLUSTER_ACTION"
+        )
+        if self._node.initial_high_watermark < 0:
+            raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)
+        if event.node_id not in self._refused_by:
+            self._refused_by.add(event.node_id)
+            _LOG.error("%s", reason)
+
+    def step(self, event: Event) -> None:
+        """Step the machine and carry out its effects in their order: persist, send, apply."""
+        self._execute(self._node.step(event, int(self._loop.time() * 1000)))
+
+    @property
+    def _peers(self) -> QuorumPeers:
+        """Made when first needed: a sole voter has none."""
+        if self._connected_peers is None:
+            self._connected_peers = QuorumPeers(
+                node_id=self._node.node_id,
+                channel_builder=self._channel_builder,
+                timeout_s=self._request_timeout_s,
+                scope=self._scope,
+                address_of=self._address_of,
+                on_outcome=self.enqueue,
+                traffic=self._traffic,
+            )
+        return self._connected_peers
+
+    # -- effects ----------------------------------------------------------------------------------
+
+    def _execute(self, effects: Effects) -> None:
+        if effects.persist is not None:
+            self._persist(effects.persist)
+        if self._node.needs_flush and not self._is_running("flush"):
+            self._spawn(self._flush(), "flush")
+        for send in effects.send:
+            if isinstance(send, Request):
+                self._history.send(send.node_id, send.message)
+            elif isinstance(send, SendApiVersions):
+                self._peers.send_api_versions(send)
+            else:
+                self.request_handler.complete(send)
+        self._schedule_timer(effects.timer_at_ms)
+        # Applying may append, which steps again: those effects are applied after these.
+        self._to_apply += effects.apply
+        if self._is_applying:
+            return
+        self._is_applying = True
+        try:
+            while self._to_apply:
+                self._apply(self._to_apply.popleft())
+        finally:
+            self._is_applying = False
+        self._on_step()
+
+    def _persist(self, persist: Persist) -> None:
+        log, node = self._log, self._node
+        if persist.election_state is not None:
+            log.write_election_state(persist.election_state, node.kraft_version, node.voters)
+        if persist.truncate_to is not None:
+            log.truncate(persist.truncate_to)
+            self._replay.truncate(persist.truncate_to)
+        for batch in persist.batches:
+            for written in log.write(batch):
+                self._replay.append(written)
+        if persist.snapshot is not None:
+            log.write_snapshot_chunk(persist.snapshot)
+            if persist.snapshot.is_last:
+                self._spawn(self._install(persist.snapshot), "install")
+
+    def _schedule_timer(self, at_ms: int | None) -> None:
+        """Step again at this time at the latest; earlier does no harm."""
+        if self._timer is not None and at_ms is not None and self._timer_at_ms <= at_ms:
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        if at_ms is not None and self.is_open:
+            self._timer_at_ms = at_ms
+            # Loops fire up to a millisecond early, and the machine counts whole ones.
+            self._timer = self._loop.call_at((at_ms + 1) / 1000, self._timer_fired)
+
+    def _timer_fired(self) -> None:
+        self._timer = None
+        self.enqueue(TimerFired())
+
+    async def _flush(self) -> None:
+        """Flush until nothing is left that was written after the last fsync began."""
+        is_done = False
+        try:
+            while self.is_open and self._node.needs_flush:
+                end_offset = await self._log.flush()
+                if self.is_open:
+                    self.step(Flushed(self._node.epoch, end_offset))
+            is_done = True
+        finally:
+            if not is_done:
+                self.end()
+
+    async def _install(self, chunk: SnapshotChunk) -> None:
+        end_offset, epoch = chunk.end_offset, chunk.epoch
+
+        def check(fetched: Snapshot) -> None:
+            image = image_of_snapshot(end_offset, epoch, fetched)
+            self._history.check_snapshot(image, self._replay.image_at)
+
+        try:
+            with self._failing_on_conflict():
+                snapshot = await self._log.install_snapshot(end_offset, epoch, check)
+        except ValueError as error:
+            _LOG.error("the leader's snapshot up to offset %d is damaged: %s", end_offset, error)
+            self.step(SnapshotRejected())
+            return
+        delta = self._replay.load(end_offset, epoch, snapshot)
+        self.step(SnapshotInstalled(end_offset, epoch, snapshot.kraft_version, snapshot.voters))
+        self._on_load(delta)
+
+    # -- tasks ------------------------------------------------------------------------------------
+
+    def _spawn(self, coroutine: Coroutine[None, None, None], what: str) -> None:
+        self._tasks[what] = self._scope.spawn(coroutine, f"{what} {QUORUM_TASK}")
+
+    def _is_running(self, what: str) -> bool:
+        task = self._tasks.get(what)
+        return task is not None and not task.done()

@@ -1,0 +1,246 @@
+"""Makes sure that a leader continues the metadata which this node has seen committed (ADR 39).
+
+Raft trusts that a majority keeps what it has committed. Voters with empty disks that are a majority
+elect each other and begin another history under the same cluster id. Four things give it away:
+
+- The leader wants committed records cut, or offers a snapshot that is older than they are.
+- Its batch at the offset of the last committed one is another. Offsets and epochs of two histories
+  may be equal, so before the first fetch from a leader that batch is fetched and compared.
+- A majority follows a leader of an epoch before that of a committed record.
+- The leader has trimmed its log, and its snapshot has nothing in common with this node's image.
+
+The check stands between the raft machine and the network: the machine never sees such a response.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
+from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.server.raft_core.events import RequestFailed, ResponseReceived
+from minikafka.server.raft_core.fetch_messages import fetch_request
+from minikafka.server.raft_core.voters import NO_DIRECTORY
+from minikafka.server.raft_runtime.committed import LogPosition
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from uuid import UUID
+
+    from minikafka.protocol.messages.fetch import PartitionData
+    from minikafka.protocol.types import Message
+    from minikafka.records.batch import BatchHeader
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.raft_core.node import RaftNode
+    from minikafka.server.raft_runtime.log import RaftLog
+
+_NO_REPLICA = (-1, NO_DIRECTORY)
+"""Who fetches under this key acknowledges nothing."""
+
+
+class HistoryConflictError(Exception):
+    """The quorum lacks metadata that this node has seen committed; the text is the evidence."""
+
+
+class _Fetch(NamedTuple):
+    """A fetch of the machine, and what was committed when it was made: the leader of its epoch must
+    have that. While `compared` is fetched, the machine's request waits.
+    """
+
+    request: FetchRequest
+    committed: LogPosition
+    compared: BatchHeader | None = None
+
+    @property
+    def epoch(self) -> int:
+        return self.request.topics[0].partitions[0].current_leader_epoch
+
+
+class HistoryCheck:
+    """Passes the machine's requests to `send`, and their outcomes back."""
+
+    def __init__(self, node: RaftNode, log: RaftLog, send: Callable[[int, Message], None]) -> None:
+        self._node = node
+        self._log = log
+        self._send = send
+        self._in_flight: dict[int, _Fetch] = {}  # by the identity of the request that was sent
+        self._checked_leader: tuple[int, int] | None = None
+        self._leaders_of_past_epochs: dict[int, tuple[int, int]] = {}
+
+    @property
+    def committed(self) -> LogPosition:
+        """The end of what this node must never give up."""
+        log = self._log
+        end_offset = max(log.committed.end_offset, self._node.high_watermark)
+        snapshot = LogPosition(*log.latest_snapshot or ())
+        if end_offset <= snapshot.end_offset:
+            return snapshot
+        return LogPosition(end_offset, log.log.leader_epochs.at(end_offset - 1))
+
+    def send(self, node_id: int, request: Message) -> None:
+        """Send a request of the machine; a fetch from a new leader only after the comparison."""
+        if not isinstance(request, FetchRequest):
+            self._send(node_id, request)
+            return
+        fetch = _Fetch(request, self.committed)
+        if self._checked_leader != (node_id, fetch.epoch):
+            header = self._log.header_before(fetch.committed.end_offset)
+            fetch = fetch._replace(compared=header or self._last_header())
+        self._send_fetch(node_id, fetch)
+
+    def _last_header(self) -> BatchHeader | None:
+        return self._log.header_before(self._log.log_end_offset)
+
+    def _send_fetch(self, node_id: int, fetch: _Fetch) -> None:
+        request, header = fetch.request, fetch.compared
+        if header is not None:
+            request = fetch_request(
+                request.cluster_id,
+                _NO_REPLICA,
+                epoch=fetch.epoch,
+                offset=header.base_offset,
+                # The leader's own: Apache Kafka answers an epoch before that of its oldest
+                # snapshot with a snapshot, although it has the batch.
+                last_epoch=fetch.epoch,
+                high_watermark=-1,
+                max_wait_ms=0,
+                max_bytes=header.size_bytes,
+            )
+        self._in_flight[id(request)] = fetch
+        self._send(node_id, request)
+
+    def receive(
+        self, outcome: ResponseReceived | RequestFailed
+    ) -> ResponseReceived | RequestFailed | None:
+        """The outcome for the machine, None if it has to wait. HistoryConflictError."""
+        fetch, node_id = self._in_flight.pop(id(outcome.request), None), outcome.node_id
+        if fetch is None:
+            return outcome
+        if isinstance(outcome, RequestFailed):
+            self._checked_leader = None  # the next process there may have another disk
+            return RequestFailed(node_id, fetch.request, refused=outcome.refused)
+        response = outcome.response
+        assert isinstance(response, FetchResponse)
+        if not response.error_code and response.responses:
+            data = response.responses[0].partitions[0]
+            if data.error_code:
+                self._check_epoch(node_id, data, fetch.committed)
+            elif fetch.compared is None:
+                self._check_position(node_id, data, fetch.committed)
+            else:
+                self._send_fetch(node_id, self._compare(node_id, data, fetch))
+                return None
+        return ResponseReceived(node_id, fetch.request, response)
+
+    def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
+        """A majority was in the epoch of each committed record, and epochs never decrease. One
+        node may well be behind, and follow a leader that does not know of its successors yet.
+        """
+        leader, past = data.current_leader, self._leaders_of_past_epochs
+        if leader is None or leader.leader_id < 0 or leader.leader_epoch >= committed.epoch:
+            past.pop(node_id, None)
+            return
+        named = past[node_id] = leader.leader_id, leader.leader_epoch
+        voters = self._node.voters
+        if sum(past.get(voter) == named for voter in voters.ids) >= voters.majority:
+            raise HistoryConflictError(
+                f"a majority follows node {leader.leader_id} in epoch {leader.leader_epoch}, "
+                f"although records of epoch {committed.epoch} are committed"
+            )
+
+    def _check_position(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
+        self._leaders_of_past_epochs.clear()
+        for named in (data.diverging_epoch, data.snapshot_id):
+            if named is None or named.end_offset < 0 or not committed.end_offset:
+                continue
+            if named.end_offset < committed.end_offset or named.epoch < committed.epoch:
+                raise HistoryConflictError(
+                    f"node {node_id} leads without the records up to offset "
+                    f"{committed.end_offset - 1} of epoch {committed.epoch}"
+                )
+
+    def _compare(self, node_id: int, data: PartitionData, fetch: _Fetch) -> _Fetch:
+        """Judge the leader's batch at the offset of `fetch.compared`; what to fetch next."""
+        ours, records = fetch.compared, data.records or b""
+        assert ours is not None
+        assert isinstance(records, (bytes, bytearray, memoryview)), "it was received"
+        theirs = read_header(records) if len(records) >= HEADER_BYTES else None
+        names_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
+        if names_snapshot and ours.base_offset <= data.log_start_offset:
+            last = self._last_header()  # the leader has trimmed this batch, but may have that one
+            if last is not None and last.base_offset > data.log_start_offset:
+                return fetch._replace(compared=last)
+        elif theirs != ours and (
+            ours.base_offset < fetch.committed.end_offset
+            # What is not committed may differ, but a leader writes each offset of its epoch once.
+            or (theirs is not None and theirs.partition_leader_epoch == ours.partition_leader_epoch)
+        ):
+            raise HistoryConflictError(
+                f"node {node_id} leads without the batch at offset {ours.base_offset} of epoch "
+                f"{ours.partition_leader_epoch}"
+            )
+        self._checked_leader = node_id, fetch.epoch
+        return fetch._replace(compared=None)
+
+    def check_snapshot(
+        self, snapshot: MetadataImage, image_at: Callable[[int], MetadataImage]
+    ) -> None:
+        """HistoryConflictError if the leader's snapshot cannot have come from this node's log,
+        whose state at an end offset `image_at` returns.
+
+        A snapshot names no ancestor. But a broker's epoch is the offset of its registration, and
+        ids of topics, directories and processes are random: one that both know shows a common past.
+        Not so those of other dynamic voters, with which their new disks may have been formatted.
+        """
+        node, end_offset = self._node, self.committed.end_offset
+        if not end_offset:
+            return
+        if header := self._log.header_before(end_offset):
+            end_offset = header.next_offset  # a batch is committed as a whole
+        registered = {broker.incarnation_id for broker in image_at(end_offset).brokers.values()}
+        for broker in snapshot.brokers.values():
+            if broker.epoch < end_offset and broker.incarnation_id not in registered:
+                raise HistoryConflictError(
+                    f"the leader's snapshot has another record at offset {broker.epoch}"
+                )
+        own = image_at(self._log.log_end_offset)  # more may be committed than is known to be
+        if _has_same_registration(own, snapshot, node.node_id):
+            return
+        reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
+        directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
+        has_much_to_lose = own.topics or own.acls or own.scram_credentials or own.client_quotas
+        if has_much_to_lose and directories and not _have_common_past(own, snapshot, directories):
+            raise HistoryConflictError("the leader's snapshot knows none of its topics and disks")
+
+
+def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
+    """Whether both know the same process of this controller, which has registered only once."""
+    ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
+    return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
+
+
+def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]) -> bool:
+    """Whether the snapshot has a topic of `own`, or one of its `directories`. A process that has
+    registered a second time shows nothing: it does so with any controller that does not know it.
+    """
+    epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
+    return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(
+        not directories.isdisjoint(broker.log_dirs)
+        for broker in snapshot.brokers.values()
+        if epochs.get(broker.incarnation_id, broker.epoch) == broker.epoch
+    )
+
+
+def explain_conflict(evidence: str, image: MetadataImage) -> str:
+    """For the operator: what has happened to the node with this image, and what to do."""
+    names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
+    shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+    return (
+        f"the quorum has other metadata than this node has seen committed: {evidence}. This node "
+        f"keeps its own (topics: {shown or 'none'}). Voters with "
+        "empty disks have probably elected each other, after controller.quorum.voters was changed "
+        "or disks were replaced. Stop all nodes and empty the directories of those whose metadata "
+        "you do not want. Start the others, then only as many empty voters as a majority needs, "
+        "and the rest when there is a leader. Or put controller.quorum.voters back as it was. See "
+        '"Metadata is never given up" in docs/durability.md.'
+    )

@@ -1,0 +1,91 @@
+"""Makes the raft state machine of a starting node from its settings, snapshot and log."""
+
+from collections.abc import Sequence
+from random import Random
+
+from minikafka.server.raft_core.node import RaftNode
+from minikafka.server.raft_core.timeouts import FetchSizes, Timeouts
+from minikafka.server.raft_core.voters import Voter, VoterEndpoint, VoterSet, VoterSetHistory
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.replay import MetadataReplay
+from minikafka.server.raft_runtime.storage import Storage
+from minikafka.server.settings.broker import BrokerSettings
+
+
+def load_node(
+    settings: BrokerSettings,
+    storage: Storage,
+    log: RaftLog,
+    replay: MetadataReplay,
+    random: Random,
+    endpoints: Sequence[VoterEndpoint],
+) -> RaftNode:
+    """Replay the log and make its machine. StorageError, OSError, CorruptLogError."""
+    return RaftNode(
+        node_id=settings.node_id,
+        directory_id=storage.metadata_directory_id,
+        cluster_id=storage.cluster_id,
+        voter_set_history=_replay_log(settings, log, replay),
+        election_state=log.read_election_state(),
+        log=log,
+        timeouts=Timeouts(
+            election_timeout_ms=settings.controller_quorum_election_timeout_ms,
+            fetch_timeout_ms=settings.controller_quorum_fetch_timeout_ms,
+            election_backoff_max_ms=settings.controller_quorum_election_backoff_max_ms,
+            request_timeout_ms=settings.controller_quorum_request_timeout_ms,
+            retry_backoff_ms=settings.controller_quorum_retry_backoff_ms,
+        ),
+        fetch_sizes=FetchSizes(
+            settings.controller_quorum_fetch_max_bytes,
+            settings.controller_quorum_fetch_snapshot_max_bytes,
+        ),
+        auto_join=settings.is_controller and settings.controller_quorum_auto_join_enable,
+        random=random.random,
+        own_endpoints=endpoints,
+        listener_name=next(iter(settings.controller_listener_names), ""),
+        bootstrap_ids=bootstrap_ids(settings),
+    )
+
+
+def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) -> VoterSetHistory:
+    """Replay the snapshot, which is committed; the batches of the log are pending until the
+    quorum says what is committed. Returns the voters of settings, snapshot and log.
+    """
+    log.require_snapshot_before_start()
+    voters, kraft_version = configured_voters(settings), 0
+    found = log.initial_snapshot
+    if found is not None:
+        end_offset, epoch, snapshot = found
+        if snapshot.voters is not None:
+            kraft_version, voters = snapshot.kraft_version, snapshot.voters
+        replay.load(end_offset, epoch, snapshot)
+    history = VoterSetHistory(voters, kraft_version)
+    for batch in log.batches():
+        if batch.kraft_version is not None or batch.voters is not None:
+            history.add(batch.last_offset, batch.voters, batch.kraft_version)
+        log.committed.infer_from(batch)
+        replay.append(batch)
+    return history
+
+
+def configured_voters(settings: BrokerSettings) -> VoterSet:
+    """`controller.quorum.voters`; a voter on port 0 has no known address yet."""
+    name = next(iter(settings.controller_listener_names), "")
+    return VoterSet(
+        Voter(voter.id, endpoints=[(name, voter.host, voter.port)] if voter.port else ())
+        for voter in settings.controller_quorum_voters
+    )
+
+
+def bootstrap_ids(settings: BrokerSettings) -> list[int]:
+    """The node ids that stand for `bootstrap_addresses`: -2, -3, …"""
+    return [-2 - index for index in range(len(settings.controller_quorum_bootstrap_servers))]
+
+
+def bootstrap_addresses(settings: BrokerSettings) -> list[tuple[str, int]]:
+    """(host, port) of each of `controller.quorum.bootstrap.servers`."""
+    addresses = []
+    for server in settings.controller_quorum_bootstrap_servers:
+        host, _, port = server.rpartition(":")
+        addresses.append((host.strip("[]"), int(port)))
+    return addresses

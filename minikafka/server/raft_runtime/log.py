@@ -1,0 +1,308 @@
+"""The metadata log of one node, as the raft machine reads it and as its effects change it.
+
+Beside the log itself lie the `quorum-state` file and the snapshots. Only `flush` and `install` wait
+for the disk; the quorum state is written blocking, because nothing may happen before it is on disk:
+once or twice per election and node (ADR 12).
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import HEADER_BYTES, read_header, walk
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.raft_core.effects import ControlBatch, DataBatch
+from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState
+from minikafka.server.raft_core.snapshots import (
+    SUFFIX,
+    Snapshot,
+    control_batch,
+    parse_snapshot_name,
+    snapshot_name,
+)
+from minikafka.server.raft_runtime.batches import (
+    MetadataBatch,
+    decode_batches,
+    newest_snapshot,
+    open_metadata_log,
+    read_batches,
+)
+from minikafka.server.raft_runtime.committed import COMMITTED_FILE, CommittedOffset, read_committed
+from minikafka.server.raft_runtime.storage import StorageError, is_sole_voter
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from minikafka.protocol.types import Buffer
+    from minikafka.records.batch import BatchHeader
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.disk import DataFile, Disk
+    from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.raft_core.effects import Batch, SnapshotChunk
+    from minikafka.server.raft_core.voters import VoterSet
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+PART_SUFFIX = ".part"
+MIN_FREE_BYTES = 64 << 10
+"""Must stay free beside an appended batch: once the machine has taken it, it must be written."""
+
+
+class RaftLog:
+    """A `ReplicatedLog` on a disk. `initial_snapshot` is the newest when it was opened,
+    `committed` how much of it must never be given up.
+    """
+
+    def __init__(
+        self, settings: BrokerSettings, disk: Disk, directory: str, wall_clock: WallClock
+    ) -> None:
+        """Open the log in `directory`, or begin it. StorageError, OSError, CorruptLogError."""
+        self.directory = directory
+        self._disk = disk
+        self._wall_clock = wall_clock
+        disk.mkdir(directory, parents=True)
+        self._partial_snapshot: DataFile | None = None
+        for name in disk.listdir(directory):
+            if name.endswith(SUFFIX + PART_SUFFIX):
+                disk.unlink(f"{directory}/{name}")
+        self.initial_snapshot = newest_snapshot(disk, directory)
+        self.log = self._open(settings)
+        self.latest_snapshot: tuple[int, int] | None = None
+        # (end offset, epoch) of the snapshot that ends where the log begins: it tells the epoch
+        # before the first batch.
+        self._base_snapshot: tuple[int, int] | None = None
+        if self.initial_snapshot is not None:
+            self._continue_from_snapshot(*self.initial_snapshot[:2])
+        self.committed = CommittedOffset(disk, directory, self.log)
+
+    def _open(self, settings: BrokerSettings) -> PartitionLog:
+        """Recovery cuts a damaged log, and the leader sends the rest again. A sole voter has nobody
+        to get it from: it does not start rather than lose what was committed.
+        """
+        disk, directory = self._disk, self.directory
+        committed = read_committed(disk, directory).end_offset
+        in_snapshot = 0 if self.initial_snapshot is None else self.initial_snapshot[0]
+        keep_below = committed if committed > in_snapshot and is_sole_voter(settings) else 0
+        try:
+            return open_metadata_log(
+                settings, disk, directory, self._wall_clock.now_ms(), keep_below
+            )
+        except CorruptLogError as error:
+            if not keep_below:
+                raise
+            raise StorageError(
+                f"{error.path}: corrupt at byte {error.offset}: {error.reason}. The metadata is "
+                f"committed up to offset {committed - 1}, and no other voter has it. Put a backup "
+                f"of {directory} in its place; or remove {COMMITTED_FILE} there to give up all "
+                "changes from the damage on, and the topics made by them."
+            ) from error
+
+    def require_snapshot_before_start(self) -> None:
+        """StorageError when no snapshot has what came before the start of the log."""
+        start = self.log_start_offset
+        if start > 0 and (self.initial_snapshot is None or self.initial_snapshot[0] < start):
+            raise StorageError(
+                f"{self.directory}: the log begins at offset {start}, and there is no snapshot of "
+                "what came before."
+            )
+
+    def require_free_space(self, size: int) -> None:
+        """KafkaError KAFKA_STORAGE_ERROR when the disk has no room for a batch of `size` bytes."""
+        if self._disk.free_space(self.directory) < size + MIN_FREE_BYTES:
+            text = f"There is no room for the metadata log in {self.directory}."
+            _LOG.error("%s", text)
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
+
+    def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:
+        """Begin the log after this snapshot if it ends before it, or has only older epochs there:
+        what is in a snapshot was committed, so the log lacks it or holds what never was.
+        """
+        self.latest_snapshot = end_offset, epoch
+        log = self.log
+        if end_offset > log.log_end_offset or (
+            end_offset > log.log_start_offset and epoch > log.leader_epochs.latest
+        ):
+            log.truncate_fully_and_start_at(end_offset)
+        for name in self._disk.listdir(self.directory):
+            found = parse_snapshot_name(name)
+            if found is not None and found[0] == log.log_start_offset:
+                self._base_snapshot = found
+
+    # -- what the machine reads -------------------------------------------------------------------
+
+    @property
+    def log_start_offset(self) -> int:
+        return self.log.log_start_offset
+
+    @property
+    def log_end_offset(self) -> int:
+        return self.log.log_end_offset
+
+    @property
+    def last_epoch(self) -> int:
+        of_snapshot = 0 if self.latest_snapshot is None else self.latest_snapshot[1]
+        return max(self.log.leader_epochs.latest, of_snapshot)
+
+    def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
+        log = self.log
+        entries = log.leader_epochs.entries()
+        if not entries or epoch < entries[0][0]:
+            base = self._base_snapshot
+            if base is not None and base[0] == log.log_start_offset and base[1] <= epoch:
+                return base[1], entries[0][1] if entries else log.log_end_offset
+            return -1, log.log_start_offset
+        if epoch >= log.leader_epochs.latest:
+            return log.leader_epochs.latest, log.log_end_offset
+        return log.end_offset_for_epoch(epoch)
+
+    # -- the quorum state -------------------------------------------------------------------------
+
+    def read_election_state(self) -> ElectionState:
+        path = f"{self.directory}/{FILE_NAME}"
+        try:
+            return ElectionState.decode(self._disk.read_bytes(path))
+        except FileNotFoundError:
+            return ElectionState()
+        except ValueError as error:
+            raise StorageError(f"{path}: {error}") from error
+
+    def write_election_state(
+        self, state: ElectionState, kraft_version: int, voters: VoterSet
+    ) -> None:
+        """Durable on return; see the module. The first time, so is the directory it is in."""
+        path = f"{self.directory}/{FILE_NAME}"
+        if not self._disk.exists(path):
+            self._disk.fsync_dir_now(self.directory.rpartition("/")[0])
+        self._disk.replace_atomically_now(path, state.encode(kraft_version, voters))
+
+    # -- batches ----------------------------------------------------------------------------------
+
+    def batches(self) -> Iterator[MetadataBatch]:
+        """What the log holds after its newest snapshot."""
+        start = 0 if self.latest_snapshot is None else self.latest_snapshot[0]
+        return read_batches(self.log, start)
+
+    def write(self, batch: Batch) -> list[MetadataBatch]:
+        """Append a batch of the machine and return it decoded, unless it is a `DataBatch`, whose
+        records the caller has.
+        """
+        wall_ms = self._wall_clock.now_ms()
+        assert batch.base_offset == self.log.log_end_offset, "the machine and its log agree"
+        if isinstance(batch, (DataBatch, ControlBatch)):
+            encoded = batch.batch if isinstance(batch, DataBatch) else self._encode(batch, wall_ms)
+            data = bytearray(encoded)  # the log stamps offsets into it
+            self.log.append(memoryview(data), read_header(data), batch.epoch, wall_ms)
+            return [] if isinstance(batch, DataBatch) else list(decode_batches(data))
+        self.log.append_replicated(batch.data, wall_ms)
+        return list(decode_batches(batch.data))
+
+    def _encode(self, batch: ControlBatch, wall_ms: int) -> Buffer:
+        return control_batch(
+            batch.records, base_offset=batch.base_offset, epoch=batch.epoch, wall_ms=wall_ms
+        )
+
+    def read(self, offset: int, max_bytes: int) -> bytes:
+        """Whole batches from the one that begins at `offset`, one at least, about `max_bytes`."""
+        log = self.log
+        found = log.read(offset, max_bytes, max_offset=log.log_end_offset, min_one_batch=True)
+        if found.region is None:
+            return b""
+        try:
+            data = found.region.read(0, found.size)
+        finally:
+            found.region.release()
+        end = 0
+        for position, header in walk(data):
+            end = position + header.size_bytes
+        return data[:end]
+
+    def header_before(self, end_offset: int) -> BatchHeader | None:
+        """Of the batch that holds the offset before `end_offset`; None if the log lacks it."""
+        if not self.log_start_offset < end_offset <= self.log_end_offset:
+            return None
+        segment = self.log.segments.at(end_offset - 1)
+        return read_header(segment.file.pread(HEADER_BYTES, segment.find(end_offset - 1)[0]))
+
+    def truncate(self, end_offset: int) -> None:
+        """Drop what the leader does not have."""
+        _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
+        self.log.truncate_to(end_offset)
+        assert self.log_end_offset == end_offset, "a log is truncated between batches"
+
+    async def flush(self) -> int:
+        """The end of what is on disk; a truncation meanwhile makes it start again."""
+        return await self.log.flush()
+
+    def close(self, *, clean: bool = True) -> list[str]:
+        """Leave the files; the paths to be made durable."""
+        if self._partial_snapshot is not None:
+            self._partial_snapshot.close()
+        return [*self.log.close(clean), f"{self.directory}/{COMMITTED_FILE}"]
+
+    # -- snapshots --------------------------------------------------------------------------------
+
+    def snapshot_path(self, end_offset: int, epoch: int) -> str:
+        return f"{self.directory}/{snapshot_name(end_offset, epoch)}"
+
+    def snapshot_written(self, end_offset: int, epoch: int) -> None:
+        """This node has a newer snapshot."""
+        if self.latest_snapshot is None or self.latest_snapshot < (end_offset, epoch):
+            self.latest_snapshot = end_offset, epoch
+
+    def advance_start_to_snapshot(self, end_offset: int, epoch: int) -> None:
+        """Drop from the log what is in this snapshot, the oldest that is kept."""
+        self.log.advance_log_start(end_offset)
+        if self.log.log_start_offset == end_offset:
+            self._base_snapshot = end_offset, epoch
+
+    def write_snapshot_chunk(self, chunk: SnapshotChunk) -> None:
+        """Append a chunk to the leader's snapshot, which is being fetched."""
+        path = self.snapshot_path(chunk.end_offset, chunk.epoch) + PART_SUFFIX
+        if chunk.position == 0:
+            if self._partial_snapshot is not None:
+                self._partial_snapshot.close()
+            self._partial_snapshot = self._disk.open(path)
+            self._partial_snapshot.truncate(0)
+        assert self._partial_snapshot is not None, "the first chunk comes first"
+        assert self._partial_snapshot.path == path, "a snapshot is fetched from its beginning"
+        assert self._partial_snapshot.size == chunk.position, "chunks come in order"
+        if chunk.data:
+            self._partial_snapshot.append([chunk.data])
+
+    async def install_snapshot(
+        self, end_offset: int, epoch: int, check: Callable[[Snapshot], None]
+    ) -> Snapshot:
+        """Install the fetched snapshot and begin the log after it.
+
+        ValueError when it is damaged, and whatever `check` raises: nothing has changed then.
+        """
+        part, self._partial_snapshot = self._partial_snapshot, None
+        assert part is not None, "its chunks were written"
+        try:
+            await part.fsync()
+        finally:
+            part.close()
+        snapshot = Snapshot.decode(self._disk.read_bytes(part.path))
+        check(snapshot)
+        self._disk.rename(part.path, self.snapshot_path(end_offset, epoch))
+        await self._disk.fsync_dir(self.directory)
+        self.log.truncate_fully_and_start_at(end_offset)
+        self.latest_snapshot = self._base_snapshot = end_offset, epoch
+        _LOG.info("installed the leader's snapshot up to offset %d", end_offset)
+        return snapshot
+
+    def read_snapshot(
+        self, end_offset: int, epoch: int, position: int, max_bytes: int
+    ) -> tuple[int, bytes] | None:
+        """(size, bytes from `position` on) of a snapshot of this node; None if it has none such."""
+        try:
+            file = self._disk.open(self.snapshot_path(end_offset, epoch), create=False)
+            try:
+                return file.size, file.pread(max_bytes, position)
+            finally:
+                file.close()
+        except FileNotFoundError:
+            return None  # removed, which may happen at any time beside the loop

@@ -1,0 +1,381 @@
+"""This node's part in the metadata quorum, as the rest of the node sees it (KafkaRaftManager).
+
+What the active controller decides is appended at once and replayed into it (`replay.py`); what a
+majority has on disk is replayed into this node's image and published. In between it is *pending*.
+`driver.py` runs the raft state machine.
+
+Flushing has an executor of its own (a disk of its own), so that metadata never queues behind data.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
+from minikafka.protocol.metadata_records import encode_record
+from minikafka.records.builder import build_batch
+from minikafka.server.metadata.features import METADATA_VERSION, unsupported_features
+from minikafka.server.metadata.record_versions import record_version
+from minikafka.server.raft_core.effects import Committed, Deposed, Elected
+from minikafka.server.raft_core.events import (
+    AppendRequested,
+    KRaftVersionUpgradeRequested,
+    ResignRequested,
+)
+from minikafka.server.raft_core.node import RaftNode
+from minikafka.server.raft_runtime.batches import MetadataBatch
+from minikafka.server.raft_runtime.description import describe_quorum
+from minikafka.server.raft_runtime.driver import RaftDriver
+from minikafka.server.raft_runtime.loading import bootstrap_addresses, bootstrap_ids, load_node
+from minikafka.server.raft_runtime.log import RaftLog
+from minikafka.server.raft_runtime.majority_check import majority_may_be_up
+from minikafka.server.raft_runtime.replay import MetadataReplay
+from minikafka.server.raft_runtime.snapshots import MetadataSnapshots
+from minikafka.server.raft_runtime.storage import StorageError
+from minikafka.server.raft_runtime.traffic import QuorumTraffic
+from minikafka.server.raft_runtime.waiting import LeaderWait
+from minikafka.server.state_machine.commit_queue import CommitQueue
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from random import Random
+
+    from minikafka.protocol.types import Message
+    from minikafka.runtime.clock import AgeClock, WallClock
+    from minikafka.runtime.disk import Disk
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.controller_core.controller import ClusterController
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.metadata.record_types import MetadataRecord
+    from minikafka.server.raft_core.effects import Apply
+    from minikafka.server.raft_core.voters import VoterEndpoint
+    from minikafka.server.raft_runtime.storage import Storage
+    from minikafka.server.security.channel_builder import ChannelBuilder
+    from minikafka.server.settings.broker import BrokerSettings
+
+    Publish = Callable[[MetadataImage, MetadataDelta], None]
+    EpochChange = Callable[[int], None]
+    LeaderChange = Callable[[int, int], None]
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+_MAJORITY_CHECK_S = 0.1
+"""How often a node that has resigned checks whether another can be elected at all."""
+
+
+class RaftManager:
+    """One node's part in the quorum: a voter, or (with `controller` None) a broker that only
+    follows. `image` is the committed metadata, `channel_builder` connects to controllers.
+
+    `disk` is its own (see the module). An OSError of the log is fatal to the node: appending raises
+    it, elsewhere it fails a task in `scope`, and whoever waits is told NOT_CONTROLLER.
+    """
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        storage: Storage,
+        disk: Disk,
+        wall_clock: WallClock,
+        scope: Scope,
+        controller: ClusterController | None,
+        random: Random,
+        age_clock: AgeClock,
+        channel_builder: ChannelBuilder,
+    ) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._disk = disk
+        self.wall_clock = wall_clock
+        self._scope = scope
+        self._controller = controller
+        self.node_id = settings.node_id
+        self._random = random
+        self._age_clock = age_clock
+        self.channel_builder = channel_builder
+        self._replay = MetadataReplay(controller)
+        self.image = self._replay.image
+        self._published: list[Publish] = []
+        self._elected: list[EpochChange] = []
+        self._deposed: list[EpochChange] = []
+        self._leader_changed: list[LeaderChange] = []
+        # Each takes a callback: `(image, delta)` after each committed run of records has been
+        # applied; `(epoch)` when this node leads, with all of the log in the controller, and when
+        # it leads no more; `(leader id or -1, epoch)` when another leader or epoch is known.
+        self.on_publish: Callable[[Publish], None] = self._published.append
+        self.on_elected: Callable[[EpochChange], None] = self._elected.append
+        self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
+        self.on_leader_change: Callable[[LeaderChange], None] = self._leader_changed.append
+        self.traffic = QuorumTraffic()
+        self._leader = (-1, -1)
+        self._has_seen_commit = False
+        self._waiting: CommitQueue[asyncio.Future[None]] = CommitQueue()
+        self._driver: RaftDriver | None = None
+        self._snapshots: MetadataSnapshots | None = None
+
+    # -- what others see --------------------------------------------------------------------------
+
+    @property
+    def _is_open(self) -> bool:
+        return self._driver is not None and self._driver.is_open
+
+    @property
+    def node(self) -> RaftNode:
+        """The consensus machine; to be read, not stepped."""
+        return self._node
+
+    @property
+    def is_leader(self) -> bool:
+        """Whether the controller in this process is the active one."""
+        return self._is_open and self._node.is_leader
+
+    @property
+    def leader_id(self) -> int:
+        """Who leads the quorum as far as this node knows; -1 if nobody is known to.
+
+        A node with metadata of its own names no other before it has fetched from one: it must not
+        register in a quorum that has another history.
+        """
+        if not self._is_open:
+            return -1
+        is_joined = self._has_seen_commit or self._node.is_leader or not self._has_own_metadata
+        return self._node.leader_id if is_joined else -1
+
+    @property
+    def leader_epoch(self) -> int:
+        """The epoch of the quorum that this node is in."""
+        return self._node.epoch
+
+    def leader_endpoint(self) -> tuple[str, int] | None:
+        """(host, port) of the active controller, None while it is not known."""
+        return None if self.leader_id < 0 else self._address_of(self.leader_id)
+
+    @property
+    def log_end_offset(self) -> int:
+        return self._log.log_end_offset
+
+    def has_caught_up(self) -> bool:
+        """Whether `image` has all that was committed before this node started."""
+        return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
+
+    async def serve(self, request: Message, version: int) -> Message:
+        """Answer another node of the quorum, or who asks or changes who votes in it."""
+        assert self._driver is not None, "served once it is started"
+        if not isinstance(request, DescribeQuorumRequest):
+            return await self._driver.request_handler.handle(request, version)
+        return describe_quorum(
+            request,
+            version,
+            node=self._node,
+            image=self.image,
+            log_end_offset=self._log.log_end_offset,
+            wall_ms=self.wall_clock.now_ms(),
+            now_ms=int(asyncio.get_running_loop().time() * 1000),
+        )
+
+    # -- life -------------------------------------------------------------------------------------
+
+    async def start(self, endpoints: Sequence[VoterEndpoint] = ()) -> None:
+        """Open the log and take part in the quorum; a sole voter leads on return.
+
+        What its log holds is committed with the first entry of the new epoch, for whose fsync this
+        does not wait: the controller's first records share it. `endpoints` are where this
+        controller listens. StorageError when the log is not for this version, OSError,
+        CorruptLogError.
+        """
+        self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
+        try:
+            self._node = load_node(
+                self._settings, self._storage, self._log, self._replay, self._random, endpoints
+            )
+        except BaseException:
+            self._log.close(clean=False)
+            raise
+        self._has_own_metadata = self._log.log_end_offset > 0
+        driver = self._driver = RaftDriver(
+            node=self._node,
+            log=self._log,
+            replay=self._replay,
+            cluster_id=self._storage.cluster_id,
+            address_of=self._address_of,
+            channel_builder=self.channel_builder,
+            request_timeout_s=self._settings.controller_quorum_request_timeout_ms / 1000,
+            scope=self._scope,
+            traffic=self.traffic,
+            apply=self._apply,
+            on_load=self._publish,
+            on_step=self._stepped,
+            on_end=self._ended,
+        )
+        self._wait = LeaderWait(self._node, bootstrap_ids(self._settings), driver.describe_peer)
+        driver.start()
+        snapshots = self._snapshots = MetadataSnapshots(
+            settings=self._settings,
+            disk=self._disk,
+            log=self._log,
+            node=self._node,
+            wall_clock=self.wall_clock,
+            age_clock=self._age_clock,
+            scope=self._scope,
+            in_transaction=lambda: self._replay.in_transaction,
+        )
+        self.on_publish(snapshots.publish)
+        snapshots.start()
+
+    async def resign(self, timeout_s: float) -> None:
+        """Hand over to another voter and wait until one leads. Gives up after `timeout_s`, and
+        when there is no majority for anybody.
+        """
+        driver = self._driver
+        if driver is None or not self.is_leader or len(self._node.voters) == 1:
+            return
+        known: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+        def told(leader_id: int, epoch: int) -> None:
+            if leader_id >= 0 and not known.done():
+                known.set_result(None)
+
+        driver.step(ResignRequested())
+        self._leader_changed.append(told)
+        try:
+            async with asyncio.timeout(timeout_s):
+                while not known.done() and await self.may_have_majority():
+                    await asyncio.wait((known,), timeout=_MAJORITY_CHECK_S)
+        except TimeoutError:
+            _LOG.warning("no other voter has taken over in %g s", timeout_s)
+        finally:
+            self._leader_changed.remove(told)
+
+    async def may_have_majority(self) -> bool:
+        """Whether enough voters may be up to elect a controller."""
+        return await majority_may_be_up(self._node, self._address_of)
+
+    async def stop(self) -> None:
+        """Close the log; everything appended is made durable first. Waiters are told 41."""
+        driver = self._driver
+        if driver is None or not driver.is_open:
+            return
+        driver.end()
+        if self._snapshots is not None:
+            await self._snapshots.stop()
+        await driver.stop()
+        await self._disk.sync_paths(self._log.close())
+
+    # -- appending --------------------------------------------------------------------------------
+
+    def append(self, records: Sequence[MetadataRecord]) -> int:
+        """Write one atomic batch and replay it into the controller; its last offset.
+
+        KafkaError NOT_CONTROLLER when this node does not lead, KAFKA_STORAGE_ERROR on a full disk;
+        OSError.
+        """
+        driver = self._driver
+        if driver is None or not self.is_leader:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER)
+        assert self._controller is not None, "a leader is a controller"
+        level = self._controller.image.features.get(METADATA_VERSION, 0)
+        wall_ms = self.wall_clock.now_ms()
+        values = [encode_record(r, record_version(r, level)) for r in records]
+        batch = build_batch([(wall_ms, None, value, ()) for value in values])
+        with driver.failing_on_storage_error():
+            self._log.require_free_space(len(batch))
+            driver.step(AppendRequested(batch, len(records)))
+        last_offset = self._log.log_end_offset - 1
+        self._replay.append(MetadataBatch(list(records), last_offset, self._node.epoch, wall_ms))
+        return last_offset
+
+    def upgrade_kraft_version(self, level: int) -> int:
+        """Finalise this kraft.version, which writes the voters to the log; its last offset.
+        OSError.
+        """
+        assert self._driver is not None
+        with self._driver.failing_on_storage_error():
+            self._driver.step(KRaftVersionUpgradeRequested(level))
+        return self._log.log_end_offset - 1
+
+    async def committed(self, offset: int) -> None:
+        """Wait until the record at `offset`, which this node has appended, is committed, applied
+        here and published. KafkaError NOT_CONTROLLER when this node leads no more.
+        """
+        if offset <= self.image.offset:
+            return
+        if not self.is_leader:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER)
+        loop = asyncio.get_running_loop()
+        waiter, began_s = loop.create_future(), loop.time()
+        self._waiting.add(offset + 1, waiter)
+        await waiter
+        self.traffic.commits += 1
+        self.traffic.commit_wait_s += loop.time() - began_s
+
+    def _address_of(self, node_id: int) -> tuple[str, int] | None:
+        if node_id < -1:
+            return bootstrap_addresses(self._settings)[-2 - node_id]
+        return self._node.endpoint_of(node_id)
+
+    # -- effects of the machine -------------------------------------------------------------------
+
+    def _apply(self, item: Apply) -> None:
+        if isinstance(item, Committed):
+            delta = self._replay.commit(item.high_watermark)
+            self._log.committed.advance(self._replay.last_change)
+            if not self._has_seen_commit:
+                self._has_seen_commit = True
+                self._log.committed.forget_conflict()
+            self._publish(delta)
+        elif isinstance(item, Elected):
+            _LOG.info("leading the quorum in epoch %d", item.epoch)
+            self._replay.elected()
+            assert self._controller is not None, "only controllers vote"
+            self._require_supported(self._controller.image)
+            for elected in self._elected:
+                elected(item.epoch)
+        else:
+            assert isinstance(item, Deposed)
+            _LOG.info("no longer the leader of the quorum in epoch %d", item.epoch)
+            self._fail_waiting()
+            self._replay.deposed()
+            for deposed in self._deposed:
+                deposed(item.epoch)
+
+    def _publish(self, delta: MetadataDelta) -> None:
+        """Call the publishers with what has changed, and complete who waited for it."""
+        if delta.features_changed and not self.is_leader:
+            self._require_supported(self.image)
+        for callback in self._published:
+            callback(self.image, delta)
+        for waiter in self._waiting.take_committed(self.image.offset + 1):
+            if not waiter.done():
+                waiter.set_result(None)
+
+    def _ended(self) -> None:
+        self._wait.close()
+        self._fail_waiting()
+
+    def _stepped(self) -> None:
+        if self._is_open:
+            self._wait.update()
+        leader = self.leader_id, self.leader_epoch
+        if leader != self._leader:
+            self._leader = leader
+            for changed in list(self._leader_changed):
+                changed(*leader)
+
+    def _require_supported(self, image: MetadataImage) -> None:
+        unsupported = unsupported_features(image.features)
+        if unsupported:
+            levels = ", ".join(f"{name} {level}" for name, level in unsupported)
+            raise StorageError(
+                f"{self._storage.metadata_directory}: this cluster has finalised {levels}, which "
+                "this version does not support."
+            )
+
+    def _fail_waiting(self) -> None:
+        for waiter in self._waiting.take_all():
+            if not waiter.done():
+                waiter.set_exception(KafkaError(ErrorCode.NOT_CONTROLLER))

@@ -1,0 +1,179 @@
+"""Requests to the other nodes of the quorum (Kafka's KafkaNetworkChannel): one connection to each.
+
+Every request ends as `ResponseReceived` or `RequestFailed`, never from within `send`. A connection
+that breaks fails what was in flight at once, and the next request opens a new one: so a node learns
+within milliseconds that its leader's process has ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.channel.channel import Channel
+from minikafka.channel.errors import ChannelError, ConnectFailed, UnsupportedApi
+from minikafka.protocol.apis import response_class
+from minikafka.protocol.codec import decoder, encode_parts
+from minikafka.protocol.errors import UnsupportedVersion
+from minikafka.protocol.messages.fetch import FetchRequest
+from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.raft_core.events import ApiVersionsReceived, RequestFailed, ResponseReceived
+from minikafka.server.raft_core.fetch_messages import fetch_request_for_version
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.protocol.types import Buffer, Message
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.raft_core.effects import SendApiVersions
+    from minikafka.server.raft_runtime.traffic import QuorumTraffic
+    from minikafka.server.security.channel_builder import ChannelBuilder
+
+    Outcome = Callable[[ResponseReceived | RequestFailed | ApiVersionsReceived], None]
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+
+class QuorumPeers:
+    """Sends requests to nodes by id. `address_of` tells where a node listens, None if unknown;
+    `on_outcome` is called with the event that ends each request. `failures` says by node why the
+    last request got no response, None if it got one.
+    """
+
+    def __init__(
+        self,
+        *,
+        node_id: int,
+        channel_builder: ChannelBuilder,
+        timeout_s: float,
+        scope: Scope,
+        address_of: Callable[[int], tuple[str, int] | None],
+        on_outcome: Outcome,
+        traffic: QuorumTraffic,
+    ) -> None:
+        self._client_id = f"raft-client-{node_id}"
+        self._channel_builder = channel_builder
+        self._timeout_s = timeout_s
+        self._scope = scope
+        self._address_of = address_of
+        self._on_outcome = on_outcome
+        self._traffic = traffic
+        self._peers: dict[int, _Peer] = {}
+        self._is_closed = False
+        self.failures: dict[int, str | None] = {}
+
+    def send(self, node_id: int, message: Message) -> None:
+        """Send a request; its outcome comes later."""
+        address = self._address_of(node_id)
+        if address is None:
+            self._fail_soon(node_id, message)
+            return
+        peer = self._peers.get(node_id)
+        if peer is None or peer.address != address:
+            if peer is not None:
+                peer.close()
+            peer = self._peers[node_id] = _Peer(node_id, address)
+        if peer.channel is not None and peer.channel.closed is None:
+            self._submit(peer, peer.channel, message)
+            return
+        peer.waiting.append(message)
+        if len(peer.waiting) == 1:
+            self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
+
+    def send_api_versions(self, asked: SendApiVersions) -> None:
+        """Ask a voter to be which kraft.version it supports; the outcome comes later."""
+        self._scope.spawn(self._find_kraft_versions(asked), f"versions of node {asked.voter_id}")
+
+    async def _find_kraft_versions(self, asked: SendApiVersions) -> None:
+        found = None
+        try:
+            channel = await self._channel_builder.open(
+                asked.host, asked.port, client_id=self._client_id, timeout_s=self._timeout_s
+            )
+        except ChannelError as error:
+            _LOG.info("node %d cannot become a voter: %s", asked.voter_id, error)
+        else:
+            found = channel.supported_features.get(KRAFT_VERSION, (0, 0))
+            channel.close()
+        self._report(ApiVersionsReceived(asked.voter_id, found))
+
+    def close(self) -> None:
+        """Close the connections; no outcome is reported any more."""
+        self._is_closed = True
+        for peer in self._peers.values():
+            peer.close()
+
+    def _fail_soon(self, node_id: int, message: Message) -> None:
+        asyncio.get_running_loop().call_soon(self._report, RequestFailed(node_id, message))
+
+    async def _connect(self, peer: _Peer) -> None:
+        host, port = peer.address
+        try:
+            channel = await self._channel_builder.open(
+                host, port, client_id=self._client_id, timeout_s=self._timeout_s
+            )
+        except ConnectFailed as error:
+            self.failures[peer.node_id] = "refuses connections" if error.refused else str(error)
+            waiting, peer.waiting = peer.waiting, []
+            for message in waiting:
+                self._report(RequestFailed(peer.node_id, message, refused=error.refused))
+            return
+        waiting, peer.waiting = peer.waiting, []
+        if peer.is_closed:
+            channel.close()
+            for message in waiting:
+                self._report(RequestFailed(peer.node_id, message))
+            return
+        peer.channel = channel
+        for message in waiting:
+            self._submit(peer, channel, message)
+
+    def _submit(self, peer: _Peer, channel: Channel, message: Message) -> None:
+        try:
+            version = channel.version_of(message.api_key)
+            body = encode_parts(
+                fetch_request_for_version(message, version)
+                if isinstance(message, FetchRequest)
+                else message,
+                version,
+            )
+        except (UnsupportedApi, UnsupportedVersion):
+            self._fail_soon(peer.node_id, message)
+            return
+        read = decoder(response_class(message.api_key), version)
+
+        def deliver(frame: Buffer | None, position: int, failure: ChannelError | None) -> None:
+            self.failures[peer.node_id] = str(failure) if frame is None else None
+            if frame is None:
+                self._report(RequestFailed(peer.node_id, message))
+            else:
+                self._traffic.responses += 1
+                self._traffic.response_bytes += len(frame) - position
+                self._report(ResponseReceived(peer.node_id, message, read(frame, position)[0]))
+
+        self._traffic.requests += 1
+        self._traffic.request_bytes += sum(map(len, body))
+        channel.submit(message.api_key, version, body, self._timeout_s, deliver)
+
+    def _report(self, outcome: ResponseReceived | RequestFailed | ApiVersionsReceived) -> None:
+        if not self._is_closed:
+            self._on_outcome(outcome)
+
+
+class _Peer:
+    """One node at one address. `waiting` are the requests until the connection is open."""
+
+    __slots__ = ("address", "channel", "is_closed", "node_id", "waiting")
+
+    def __init__(self, node_id: int, address: tuple[str, int]) -> None:
+        self.node_id = node_id
+        self.address = address
+        self.channel: Channel | None = None
+        self.waiting: list[Message] = []
+        self.is_closed = False
+
+    def close(self) -> None:
+        self.is_closed = True
+        if self.channel is not None:
+            self.channel.close()

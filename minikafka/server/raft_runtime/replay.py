@@ -1,0 +1,141 @@
+"""Replays the metadata log: committed records into the image, all records into the controller.
+
+    appended ──► pending ──commit──► image (of this node, published with its delta)
+                    └── while this node leads ──► controller (decides on all that is appended)
+
+A standby controller has the committed records only. When it is elected, it also replays the pending
+ones, which the first entry of its epoch will commit. When it is deposed, it goes back to the
+committed ones: its last decisions may be in no other log.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.metadata_records import decode_record
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.difference import difference
+from minikafka.server.metadata.features import KRAFT_VERSION
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.metadata.loader import MetadataLoader
+from minikafka.server.metadata.record_types import NO_OP
+from minikafka.server.raft_runtime.committed import LogPosition
+from minikafka.server.state_machine.commit_queue import CommitQueue
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.controller_core.controller import ClusterController
+    from minikafka.server.raft_core.snapshots import Snapshot
+    from minikafka.server.raft_runtime.batches import MetadataBatch
+
+
+class MetadataReplay:
+    """Feeds the image of this node, and its controller unless that is None (a broker only).
+
+    `last_change` is the end of the last committed batch that had more than no-op records.
+    """
+
+    def __init__(self, controller: ClusterController | None) -> None:
+        self.image = MetadataImage()
+        self._loader = MetadataLoader(self.image)
+        self._controller = controller
+        self._pending: CommitQueue[MetadataBatch] = CommitQueue()
+        self._is_leading = False
+        self.last_change = LogPosition()
+
+    @property
+    def in_transaction(self) -> bool:
+        """Whether the image lacks committed records, because their metadata transaction is open."""
+        return self._loader.transaction_offset >= 0
+
+    def append(self, batch: MetadataBatch) -> None:
+        """The log has this batch at its end."""
+        self._pending.add(batch.last_offset + 1, batch)
+        if self._is_leading:
+            self._replay_into_controller(batch)
+
+    def truncate(self, end_offset: int) -> None:
+        """Forget the pending batches from `end_offset` on. Only a node that does not lead truncates
+        its log, and its controller has committed records only.
+        """
+        assert not self._is_leading, "a leader never truncates its log"
+        assert end_offset > self.image.offset, "committed records are never truncated"
+        self._pending.truncate(end_offset)
+
+    def elected(self) -> None:
+        """This node leads: its controller replays the pending batches, too."""
+        self._is_leading = True
+        for batch in self._pending:
+            self._replay_into_controller(batch)
+
+    def deposed(self) -> None:
+        """This node leads no more."""
+        self._is_leading = False
+        controller = self._controller
+        if controller is not None and controller.image.offset > self.image.offset:
+            controller.reload(self._loader)
+
+    def commit(self, high_watermark: int) -> MetadataDelta:
+        """Replay what is committed up to there; what that has changed."""
+        delta = MetadataDelta()
+        loader = self._loader
+        for batch in self._pending.take_committed(high_watermark):
+            _replay(batch, partial(loader.replay_batch, delta=delta), loader.skip_control_batch)
+            delta.features_changed |= batch.kraft_version is not None
+            if batch.records is None or any(record.api_key != NO_OP for record in batch.records):
+                self.last_change = LogPosition(batch.last_offset + 1, batch.epoch)
+            if not self._is_leading:
+                self._replay_into_controller(batch)
+        return delta
+
+    def image_at(self, end_offset: int) -> MetadataImage:
+        """A copy of the image, with the pending batches below `end_offset` in it."""
+        loader = self._loader.copy()
+        for batch in self._pending:
+            if batch.last_offset < end_offset:
+                _replay(batch, loader.replay_batch, loader.skip_control_batch)
+        return loader.image
+
+    def load(self, end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataDelta:
+        """Replace everything below `end_offset` by a snapshot; what that has changed."""
+        image = image_of_snapshot(end_offset, epoch, snapshot)
+        delta = difference(self.image, image)
+        self.image.replace_with(image)
+        self._loader = MetadataLoader(self.image)
+        self._pending.take_all()
+        if self._controller is not None:
+            self._controller.reload(self._loader)
+        return delta
+
+    def _replay_into_controller(self, batch: MetadataBatch) -> None:
+        controller = self._controller
+        if controller is not None:
+            _replay(batch, controller.replay, controller.skip_control_batch)
+
+
+def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataImage:
+    """The state that the snapshot with this id has."""
+    loader = MetadataLoader(MetadataImage())
+    if end_offset > 0:
+        loader.replay_batch(
+            [decode_record(value)[0] for value in snapshot.values],
+            last_offset=end_offset - 1,
+            epoch=epoch,
+            wall_ms=snapshot.last_contained_ms,
+        )
+    if snapshot.kraft_version:
+        loader.image.features[KRAFT_VERSION] = snapshot.kraft_version
+    return loader.image
+
+
+def _replay(
+    batch: MetadataBatch, records: Callable[..., None], control: Callable[..., None]
+) -> None:
+    """Pass a batch on by its kind: metadata records, or control records of the quorum."""
+    place = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
+    if batch.records is None:
+        control(**place, kraft_version=batch.kraft_version)
+    else:
+        records(batch.records, **place)

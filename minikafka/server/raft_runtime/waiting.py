@@ -1,0 +1,74 @@
+"""Says whom a node is waiting for while its quorum has no leader, at a start and later."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Final
+
+from minikafka.server.raft_core.states import FollowerState
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from minikafka.server.raft_core.node import RaftNode
+
+_LOG = logging.getLogger("minikafka.quorum")
+
+ELECTION_S: Final = 2.0
+"""An ordinary election is over by then."""
+_BACKOFF: Final = 4
+_LONGEST_SILENCE_S: Final = 300.0
+
+
+class LeaderWait:
+    """One warning after two seconds without a leader, further ones ever more rarely, and a line
+    when the wait is over. `describe` says where another node is and what became of the last request
+    to it; `bootstrap_ids` stand for the voters until these are known.
+    """
+
+    def __init__(
+        self, node: RaftNode, bootstrap_ids: Sequence[int], describe: Callable[[int], str]
+    ) -> None:
+        self._node = node
+        self._bootstrap_ids = bootstrap_ids
+        self._describe = describe
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._since_s = 0.0
+        self._was_reported = False
+
+    def update(self) -> None:
+        """The machine has made a step."""
+        node, state = self._node, self._node.state
+        if not (node.is_leader or (isinstance(state, FollowerState) and state.has_live_leader)):
+            if self._timer is None:
+                self._since_s = self._loop.time()
+                self._report_in(ELECTION_S)
+        elif self._timer is not None:
+            if self._was_reported:
+                waited_s = self._loop.time() - self._since_s
+                _LOG.info("node %d leads the quorum, after %.0f s", node.leader_id, waited_s)
+            self.close()
+
+    def close(self) -> None:
+        """Report nothing more of this wait."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer, self._was_reported = None, False
+
+    def _report_in(self, delay_s: float) -> None:
+        self._timer = self._loop.call_later(delay_s, self._report, delay_s)
+
+    def _report(self, delay_s: float) -> None:
+        node, voters = self._node, self._node.voters
+        others = [voter for voter in voters.ids if voter != node.node_id]
+        needed = f"which takes {voters.majority} of the {len(voters)} voters"
+        _LOG.warning(
+            "waiting for a leader of the quorum for %.0f s, %s: %s",
+            self._loop.time() - self._since_s,
+            needed if len(voters) else "by controller.quorum.bootstrap.servers",
+            "; ".join(map(self._describe, others or self._bootstrap_ids)),
+        )
+        self._was_reported = True
+        self._report_in(min(delay_s * _BACKOFF, _LONGEST_SILENCE_S))

@@ -1,0 +1,180 @@
+"""Delayed fetch: a fetch from its first read until there is enough to answer it.
+
+It is answered at once when it finds `min.bytes`, or an error while reading, or that it must go to
+another broker; else it waits in the purgatory for a change of one of its partitions. Names that
+could not be resolved, or may not be read, wait beside the others.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.replication.fetched_partitions import CONSUMER
+from minikafka.server.replication.reading import PartitionRead, without_records
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.replication.fetched_partitions import FetchedPartitions, PartitionFetch
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.replication.reading import FetchParams, PartitionReader
+
+FetchResults = list[tuple["PartitionFetch", "PartitionRead | KafkaError"]]
+_Reads = list[tuple["PartitionFetch", "PartitionRead | KafkaError | None"]]
+
+UNRESOLVED = (
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+)
+
+
+class DelayedFetch:
+    """One fetch of some partitions.
+
+    `complete` is called once, with what was read of each partition or why it could not be, or with
+    the error of the whole request; never after `cancel`. With `is_incremental` it is told only of
+    partitions that have news.
+    """
+
+    __slots__ = (
+        "_complete",
+        "_is_first_try",
+        "_is_incremental",
+        "_params",
+        "_partitions",
+        "_purgatory",
+        "_reader",
+    )
+
+    def __init__(
+        self,
+        reader: PartitionReader,
+        purgatory: Purgatory,
+        partitions: FetchedPartitions,
+        params: FetchParams,
+        complete: Callable[[FetchResults | KafkaError], None],
+        is_incremental: bool,
+    ) -> None:
+        self._reader = reader
+        self._purgatory = purgatory
+        self._partitions = partitions
+        self._params = params
+        self._complete = complete
+        self._is_incremental = is_incremental
+        self._is_first_try = True
+
+    def start(self) -> bool:
+        """Read, and complete if that is enough; else wait, and return true."""
+        partitions, params = self._partitions, self._params
+        reads, size, is_enough = self._read()
+        self._is_first_try = False
+        wait_ms = params.max_wait_ms
+        if is_enough or wait_ms <= 0 or not partitions.entries:
+            self._finish(reads)
+            return False
+        if size:
+            _release(reads)
+        partitions.waiting = self
+        if not partitions.is_watching:
+            partitions.watch_all()
+        if params.replica_id != CONSUMER:
+            waits = self._reader.replicas.follower_fetch_waits
+            wait_ms = waits.add(params.replica_id, self, wait_ms)
+        self._purgatory.park(self, wait_ms)
+        return True
+
+    def try_complete(self) -> None:
+        """A partition changed: complete if that made it enough."""
+        reads, size, is_enough = self._read()
+        if is_enough:
+            self.cancel()
+            self._finish(reads)
+        elif size:
+            _release(reads)
+
+    def expire(self) -> None:
+        """`max.wait.ms` is over."""
+        self.cancel()
+        self._finish(self._read()[0])
+
+    def fail(self, error: KafkaError) -> None:
+        """Trying again has failed: a fault of ours."""
+        self.cancel()
+        self._complete(error)
+
+    def cancel(self) -> None:
+        """Wait no more."""
+        replica_id = self._params.replica_id
+        self._purgatory.release(self)
+        if replica_id != CONSUMER:
+            self._reader.replicas.follower_fetch_waits.remove(replica_id, self)
+        self._partitions.end_wait(self)
+
+    def _read(self) -> tuple[_Reads, int, bool]:
+        """What there is by now, how many bytes, and whether that is enough to answer."""
+        partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
+        reads: _Reads = []
+        unresolved: _Reads = []
+        size = 0
+        is_enough = False
+        for fetch in partitions.to_read(is_incremental):
+            if size and size >= params.max_bytes and is_incremental and not self._is_first_try:
+                break  # The rest stays dirty and comes first in the next answer.
+            known = fetch.partition
+            try:
+                read = self._reader.read(fetch, params, size, self._is_first_try)
+            except KafkaError as error:
+                fetch.has_read_all = False
+                if error.code in UNRESOLVED and known is None:
+                    unresolved.append((fetch, error))
+                else:
+                    reads.append((fetch, error))
+                    is_enough = True
+            else:
+                if read is not None:
+                    size += read.size
+                    is_enough = is_enough or read.is_elsewhere
+                    reads.append((fetch, read))
+                elif not is_incremental or partitions.has_news(fetch):
+                    reads.append((fetch, None))
+                if size and read is None and not fetch.has_read_all:
+                    # Waiting does not help if its next batch finds no room in the response.
+                    is_enough = is_enough or size + fetch.max_bytes > params.max_bytes
+            if fetch.partition is not known:
+                partitions.watch(fetch)
+        if unresolved:
+            is_enough = is_enough or len(unresolved) == len(partitions.entries)
+            reads += unresolved  # last, as Kafka has them
+        return reads, size, is_enough or size >= params.min_bytes
+
+    def _finish(self, reads: _Reads) -> None:
+        partitions, params = self._partitions, self._params
+        results: FetchResults = []
+        for fetch, read in reads:
+            if isinstance(read, KafkaError):
+                fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
+                results.append((fetch, read))
+                continue
+            partition = fetch.partition
+            assert partition is not None, "it has been read"
+            if read is None:
+                read = without_records(partition, [] if params.reads_committed else None)
+            if read.size:
+                partitions.move_to_end(fetch)
+                if partition.throttled_as_leader and params.replica_id != CONSUMER:
+                    self._reader.replicas.follower_fetches.record_sent(partition, read.size)
+            elif fetch.has_read_all:
+                partitions.dirty.pop(fetch.key, None)
+            fetch.sent_high_watermark = read.high_watermark
+            fetch.sent_log_start_offset = read.log_start_offset
+            results.append((fetch, read))
+        self._complete(results)
+
+
+def _release(reads: _Reads) -> None:
+    """Unpin the files of a try that is not sent."""
+    for _, read in reads:
+        if isinstance(read, PartitionRead):
+            read.release()

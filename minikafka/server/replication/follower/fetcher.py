@@ -1,0 +1,301 @@
+"""One replica fetcher: fetches some partitions from one leader's broker, again and again.
+
+The next fetch of a partition acknowledges what the last one has brought. So it leaves when the
+records are in the log, and on disk where the topic is flushed record by record (`flush.messages`).
+
+Batches are appended as they came: the leader has given them offsets and epochs. Where the two logs
+differ, the follower truncates its own (`truncation`). After an error a partition pauses, outside of
+the fetch session. Who leads it is only ever learned from the metadata.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import TYPE_CHECKING, cast
+
+from minikafka.channel.backoff import Backoff
+from minikafka.channel.errors import ChannelError
+from minikafka.protocol.errors import ErrorCode, error_code
+from minikafka.records.batch import HEADER_BYTES, read_header
+from minikafka.records.errors import CorruptRecordError
+from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError
+from minikafka.server.replication.follower.leader_endpoint import LeaderEndpoint
+from minikafka.server.replication.follower.partition_fetch_state import (
+    PartitionFetchState,
+    PartitionKey,
+)
+from minikafka.server.replication.follower.truncation import (
+    allow_gaps,
+    handle_offset_out_of_range,
+    truncate,
+    truncate_fully_and_start_at,
+    truncate_to_divergence,
+)
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import NO_EPOCH, Partition
+
+if TYPE_CHECKING:
+    from minikafka.protocol.messages.fetch import PartitionData
+    from minikafka.runtime.buffers import Buffer
+    from minikafka.server.replication.follower.fetcher_context import FetcherContext
+
+logger = logging.getLogger("minikafka.replicas")
+
+_OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
+_RETRY_MS = 20
+"""The first pause after an error: most often the leader hears of its role a moment later."""
+
+
+class ReplicaFetcher:
+    """Fetches from the broker `leader_id` as long as there are partitions to fetch."""
+
+    def __init__(self, leader_id: int, number: int, context: FetcherContext) -> None:
+        settings = context.settings
+        self._leader_id = leader_id
+        self._context = context
+        self._client_id = f"broker-{settings.node_id}-fetcher-{number}"
+        self._backoff = Backoff(context.random, _RETRY_MS, settings.replica_fetch_backoff_ms)
+        self._leader = LeaderEndpoint(leader_id, self._client_id, context)
+        self._may_raise_limit = "replica.fetch.max.bytes" not in settings.originals
+        self._session = self._leader.session
+        # All partitions. Each is in the session, or among those that must be truncated or flushed
+        # before, or among those that pause.
+        self._partitions: dict[PartitionKey, PartitionFetchState] = {}
+        self._unprepared: dict[PartitionKey, PartitionFetchState] = {}
+        self._paused: dict[PartitionKey, PartitionFetchState] = {}
+        self._wake = asyncio.Event()
+        self._is_running = False
+
+    def add_partition(self, partition: Partition) -> None:
+        """Fetch a partition in its present leader epoch from now on."""
+        self.remove_partition(partition)
+        fetch_state = PartitionFetchState(partition)
+        self._partitions[fetch_state.key] = self._unprepared[fetch_state.key] = fetch_state
+        self._wake.set()
+        if not self._is_running:
+            self._is_running = True
+            self._context.scope.spawn(self._run(), f"fetch from broker {self._leader_id}")
+
+    def remove_partition(self, partition: Partition) -> None:
+        """Fetch a partition no more."""
+        key = (partition.topic_id.int, partition.index)
+        fetch_state = self._partitions.pop(key, None)
+        if fetch_state is not None:
+            fetch_state.is_removed = True
+            self._unprepared.pop(key, None)
+            self._paused.pop(key, None)
+            self._session.remove(key)
+            self._wake.set()
+
+    def leader_broker_changed(self) -> None:
+        """The leader's broker may be somewhere else, or be back: try at once."""
+        self._leader.disconnect_if_restarted()
+        self._wake.set()
+
+    # -- the loop -----------------------------------------------------------------------------
+
+    async def _run(self) -> None:
+        try:
+            while self._partitions:
+                try:
+                    await self._fetch_once()
+                except ChannelError as error:
+                    logger.debug("%s: leader %d: %s", self._client_id, self._leader_id, error)
+                    self._leader.disconnect()
+                    await self._sleep(self._backoff.next_delay_s())
+        finally:
+            self._is_running = False
+            self._leader.disconnect()
+
+    async def _fetch_once(self) -> None:
+        """Send one fetch and append what it brings. Raises ChannelError."""
+        await self._prepare()
+        self._resume()
+        self._throttle()
+        resumed_s = self._until_resumed_s()
+        if not self._session.partitions:
+            await self._sleep(resumed_s)
+            return
+        if not await self._leader.connect():
+            await self._sleep(None)
+            return
+        max_wait_ms = self._context.settings.replica_fetch_wait_max_ms
+        if resumed_s is not None:
+            max_wait_ms = min(max_wait_ms, int(resumed_s * 1000))
+        response = await self._leader.fetch(max_wait_ms)
+        if response.error_code:
+            logger.info("%s: %s", self._client_id, error_code(response.error_code).name)
+            await self._sleep(self._backoff.next_delay_s())
+            return
+        self._backoff.reset()
+        for topic in response.responses:
+            for data in topic.partitions:
+                key = topic.topic_id.int, data.partition_index
+                fetch_state = self._session.partitions.get(key)
+                if fetch_state is not None and fetch_state.is_requested and fetch_state.is_current:
+                    await self._process(fetch_state, data)
+
+    async def _sleep(self, seconds: float | None) -> None:
+        """Wait until something changes, at most so long."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._wake.wait()
+        self._wake.clear()
+
+    # -- before a fetch -----------------------------------------------------------------------
+
+    async def _prepare(self) -> None:
+        """Truncate and flush what must be, so that a fetch may acknowledge it."""
+        for key, fetch_state in list(self._unprepared.items()):
+            if not fetch_state.is_current:
+                continue
+            partition = fetch_state.partition
+            log = partition.log
+            try:
+                if not fetch_state.has_truncated_unknown:
+                    fetch_state.has_truncated_unknown = True
+                    if log.leader_epochs.latest == NO_EPOCH and log.log_end_offset:
+                        # Without epochs the leader cannot tell which of these records it has.
+                        await truncate(self._context, fetch_state, partition.high_watermark)
+                partition.flush_if_due()
+                if partition.flush_to > log.recovery_point:
+                    await log.flush()
+                if fetch_state.has_new_start:
+                    fetch_state.has_new_start = False
+                    await self._context.log_manager.keep_log_starts([partition])
+            except OSError as error:
+                if partition.log is log:  # else it has been moved to another directory
+                    self._storage_failed(fetch_state, error)
+                continue
+            if not fetch_state.is_removed:
+                del self._unprepared[key]
+                self._session.add(fetch_state)
+
+    def _resume(self) -> None:
+        """Fetch again what has paused long enough."""
+        now_ms = loop_time_ms()
+        for key, fetch_state in list(self._paused.items()):
+            if fetch_state.resume_ms <= now_ms:
+                del self._paused[key]
+                self._session.add(fetch_state)
+
+    def _throttle(self) -> None:
+        """Let throttled partitions that are not in sync pause while their quota is exceeded."""
+        now_ms = loop_time_ms()
+        wait_ms = self._context.quota.throttle_time_ms(now_ms)
+        if not wait_ms:
+            return
+        for key, fetch_state in list(self._session.partitions.items()):
+            if fetch_state.partition.throttled_as_follower and not fetch_state.is_in_sync:
+                fetch_state.resume_ms = now_ms + wait_ms
+                self._session.remove(key)
+                self._paused[key] = fetch_state
+
+    def _until_resumed_s(self) -> float | None:
+        """Seconds until the first partition has paused long enough; None when none pauses."""
+        if not self._paused:
+            return None
+        first_ms = min(fetch_state.resume_ms for fetch_state in self._paused.values())
+        return max(1, first_ms - loop_time_ms()) / 1000
+
+    # -- after a fetch ------------------------------------------------------------------------
+
+    async def _process(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
+        """Do what the answer for one partition asks for. Raises ChannelError."""
+        context, diverging = self._context, data.diverging_epoch
+        try:
+            if data.error_code == _OUT_OF_RANGE:
+                has_moved = await handle_offset_out_of_range(context, fetch_state, self._leader)
+            elif data.error_code:
+                self._log_error(fetch_state, error_code(data.error_code))
+                has_moved = False
+            elif diverging is not None and diverging.end_offset >= 0:
+                has_moved = await truncate_to_divergence(context, fetch_state, diverging)
+            else:
+                await self._append(fetch_state, data)
+                return
+        except OSError as error:
+            self._storage_failed(fetch_state, error)
+            return
+        if has_moved:
+            self._fetch_next(fetch_state)
+        else:
+            self._pause(fetch_state)
+
+    async def _append(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
+        """Append what has come; first make the log fit for it, where it has to be. OSError."""
+        while fetch_state.is_current:
+            try:
+                self._append_now(fetch_state, data)
+                return
+            except OffsetGapError:
+                await allow_gaps(self._context, fetch_state.partition)
+            except BatchAroundStartError as found:
+                await truncate_fully_and_start_at(self._context, fetch_state, found.base_offset)
+
+    def _append_now(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
+        """Append records, and follow the leader's high watermark and log start offset.
+
+        Raises OSError; before anything is done OffsetGapError if offsets are missing for the first
+        time, BatchAroundStartError if the first batch of an empty log begins before its start.
+        """
+        context, partition = self._context, fetch_state.partition
+        log = partition.log
+        records = cast("Buffer", data.records)
+        if records:
+            try:
+                wall_ms = context.wall_clock.now_ms()
+                log.append_replicated(records, wall_ms, may_have_gaps=log.may_have_gaps)
+            except CorruptRecordError as error:
+                hint = "if it is broken on its disk, `minikafka storage repair` there skips it"
+                logger.error("%r: leader %d sent %s; %s", partition, self._leader_id, error, hint)
+                self._pause(fetch_state)
+                return
+            fetch_state.failures = 0
+            if len(records) >= HEADER_BYTES and self._may_raise_limit:
+                fetch_state.expect_batches_of(read_header(records).size_bytes)
+            if partition.throttled_as_follower:
+                context.quota.record(len(records), loop_time_ms())
+            self._fetch_next(fetch_state)
+        fetch_state.is_in_sync = log.log_end_offset >= data.high_watermark
+        if partition.follow_high_watermark(data.high_watermark):
+            context.purgatory.committed(partition)
+        if log.log_start_offset < data.log_start_offset <= partition.high_watermark:
+            log.advance_log_start(data.log_start_offset)
+            fetch_state.has_new_start = True
+            context.purgatory.committed(partition)
+            self._fetch_next(fetch_state)
+
+    def _fetch_next(self, fetch_state: PartitionFetchState) -> None:
+        """The log has changed: fetch from its new end, once what that acknowledges is on disk."""
+        if fetch_state.is_removed:
+            return
+        if fetch_state.partition.flushes or fetch_state.has_new_start:
+            self._unprepared[fetch_state.key] = fetch_state
+        else:
+            self._session.add(fetch_state)
+
+    def _pause(self, fetch_state: PartitionFetchState) -> None:
+        if fetch_state.is_removed:
+            return
+        longest_ms = self._context.settings.replica_fetch_backoff_ms
+        fetch_state.pause(loop_time_ms(), _RETRY_MS, longest_ms)
+        self._session.remove(fetch_state.key)
+        self._paused[fetch_state.key] = fetch_state
+
+    def _log_error(self, fetch_state: PartitionFetchState, code: ErrorCode) -> None:
+        """Log the first error in a row."""
+        if fetch_state.failures == 0:
+            # An election changes many partitions at a time, and is no news.
+            level = logging.DEBUG if code.refreshes_metadata else logging.INFO
+            partition, leader_id = fetch_state.partition, self._leader_id
+            logger.log(level, "%r: leader %d answers %s", partition, leader_id, code.name)
+
+    def _storage_failed(self, fetch_state: PartitionFetchState, error: OSError) -> None:
+        """The log cannot be written: its directory is offline now, or full."""
+        self._context.storage_failed(fetch_state.partition, error)
+        if not fetch_state.is_removed:
+            self._unprepared.pop(fetch_state.key, None)
+            self._pause(fetch_state)

@@ -1,0 +1,37 @@
+"""What the replica fetchers of a broker share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import NamedTuple
+
+from minikafka.runtime.clock import WallClock
+from minikafka.runtime.tasks import Scope
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.storage.log_manager import LogManager
+from minikafka.server.replication.throttling import ReplicationQuota
+from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.settings.broker import BrokerSettings
+
+
+class FetcherContext(NamedTuple):
+    """The parts of the broker that replica fetchers work with.
+
+    `storage_failed` is told when a log cannot be written, `quota` counts what is fetched for
+    throttled replicas, `broker_epoch` returns this broker's.
+    """
+
+    settings: BrokerSettings
+    image: MetadataImage
+    channel_builder: ChannelBuilder
+    log_manager: LogManager
+    storage_failed: Callable[[Partition, OSError], None]
+    purgatory: Purgatory
+    quota: ReplicationQuota
+    wall_clock: WallClock
+    broker_epoch: Callable[[], int]
+    scope: Scope
+    random: Random

@@ -1,0 +1,101 @@
+"""Which partition this broker fetches from which leader, over which connection.
+
+There are `num.replica.fetchers` connections to each broker that leads partitions followed here, and
+each partition has its place on one of them. Roles and leaders come from the metadata alone.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.replication.follower.fetcher import ReplicaFetcher
+from minikafka.server.replication.partition import NO_LEADER, Partition
+from minikafka.server.replication.throttling import ReplicationQuota
+
+if TYPE_CHECKING:
+    from minikafka.server.replication.follower.fetcher_context import FetcherContext
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class ReplicaFetcherManager:
+    """The replica fetchers of one broker; `quota` bounds what they fetch for throttled replicas."""
+
+    def __init__(self, settings: BrokerSettings) -> None:
+        self.quota = ReplicationQuota(
+            settings.replication_quota_window_num,
+            settings.replication_quota_window_size_seconds * 1000,
+        )
+        self._fetcher_count = settings.num_replica_fetchers
+        self._context: FetcherContext | None = None
+        # By leader and number.
+        self._fetchers: dict[tuple[int, int], ReplicaFetcher] = {}
+        # Which fetcher has a partition, and in which leader epoch.
+        self._assigned: dict[Partition, tuple[ReplicaFetcher, int]] = {}
+        self._followed_before_start: dict[Partition, None] = {}
+
+    def start(self, context: FetcherContext) -> None:
+        """Fetch from now on."""
+        self._context = context
+        for partition in self._followed_before_start:
+            self.role_changed(partition)
+        self._followed_before_start.clear()
+
+    def stop(self) -> None:
+        """Fetch nothing more; the fetchers' tasks end with their scope."""
+        for partition in list(self._assigned):
+            self._remove(partition)
+        self._context = None
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Take another throttled rate, and another number of fetchers."""
+        self.quota.limit = settings.follower_replication_throttled_rate
+        if settings.num_replica_fetchers != self._fetcher_count:
+            self._fetcher_count = settings.num_replica_fetchers
+            for partition in list(self._assigned):
+                self.role_changed(partition)
+
+    def role_changed(self, partition: Partition) -> None:
+        """A partition has taken the role that the metadata give it, or has left this broker."""
+        is_followed = (
+            not partition.retired and not partition.is_leader and partition.leader != NO_LEADER
+        )
+        if self._context is None:
+            if is_followed:
+                self._followed_before_start[partition] = None
+            else:
+                self._followed_before_start.pop(partition, None)
+            return
+        if not is_followed:
+            self._remove(partition)
+            return
+        fetcher = self._fetcher_for(partition, self._context)
+        assignment = (fetcher, partition.leader_epoch)
+        if self._assigned.get(partition) != assignment:
+            self._remove(partition)
+            self._assigned[partition] = assignment
+            fetcher.add_partition(partition)
+
+    def log_replaced(self, partition: Partition) -> None:
+        """A replica has its log in another directory: what was about to happen to it is void."""
+        self._remove(partition)
+        self.role_changed(partition)
+
+    def publish(self, delta: MetadataDelta) -> None:
+        """Brokers have come or gone, or have moved."""
+        for (leader_id, _), fetcher in self._fetchers.items():
+            if leader_id in delta.changed_brokers:
+                fetcher.leader_broker_changed()
+
+    def _fetcher_for(self, partition: Partition, context: FetcherContext) -> ReplicaFetcher:
+        number = (partition.topic_id.int + partition.index) % self._fetcher_count
+        key = (partition.leader, number)
+        found = self._fetchers.get(key)
+        if found is None:
+            found = self._fetchers[key] = ReplicaFetcher(partition.leader, number, context)
+        return found
+
+    def _remove(self, partition: Partition) -> None:
+        assignment = self._assigned.pop(partition, None)
+        if assignment is not None:
+            assignment[0].remove_partition(partition)

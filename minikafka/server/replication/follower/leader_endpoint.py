@@ -1,0 +1,126 @@
+"""A follower's connection to the broker that leads, with the requests that it sends there."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.channel.connector import Connector
+from minikafka.channel.errors import ConnectFailed
+from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse, ReplicaState
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from minikafka.server.replication.follower.fetch_session_handler import FetchSessionHandler
+
+if TYPE_CHECKING:
+    from minikafka.channel.channel import Channel
+    from minikafka.server.replication.follower.fetcher_context import FetcherContext
+    from minikafka.server.replication.follower.partition_fetch_state import PartitionFetchState
+
+logger = logging.getLogger("minikafka.replicas")
+
+_CONNECT_TIMEOUT_S = 10.0
+_RESTARTED = "the broker has registered anew"
+
+
+class LeaderEndpoint:
+    """One connection to one leader's broker, and the fetch session on it."""
+
+    def __init__(self, leader_id: int, client_id: str, context: FetcherContext) -> None:
+        self._leader_id = leader_id
+        self._client_id = client_id
+        self._context = context
+        self._timeout_s = context.settings.replica_socket_timeout_ms / 1000
+        self.session = FetchSessionHandler()
+        self._channel: Channel | None = None
+        self._connector = Connector(context.channel_builder.open)
+        # Of the process at the other end.
+        self._broker_epoch = -1
+        self._is_unreachable = False
+
+    async def connect(self) -> bool:
+        """Connect unless that is done; False while the metadata know no address. ConnectFailed."""
+        if self._channel is not None:
+            return True
+        context = self._context
+        broker = context.image.brokers.get(self._leader_id)
+        listener = context.settings.inter_broker_listener_name
+        endpoint = None if broker is None else broker.endpoint(listener)
+        if broker is None or endpoint is None:
+            return False
+        self._broker_epoch = broker.epoch
+        try:
+            self._channel = await self._connector.open(
+                endpoint.host,
+                endpoint.port,
+                client_id=self._client_id,
+                timeout_s=_CONNECT_TIMEOUT_S,
+            )
+        except ConnectFailed as error:
+            if not self._is_unreachable:
+                self._is_unreachable = True
+                logger.warning("%s: leader %d: %s", self._client_id, self._leader_id, error)
+            raise
+        self._channel.reuses_buffer = True
+        self._is_unreachable = False
+        return True
+
+    def disconnect(self) -> None:
+        """Close the connection; the next request begins a new session."""
+        channel, self._channel = self._channel, None
+        if channel is not None:
+            channel.close()
+        self.session.reset()
+
+    def disconnect_if_restarted(self) -> None:
+        """End the connection, or the attempt at one, if the broker has registered anew: a process
+        that lost its power does not even close connections.
+        """
+        broker = self._context.image.brokers.get(self._leader_id)
+        if broker is not None and broker.epoch != self._broker_epoch:
+            self._connector.cancel(_RESTARTED)
+            if self._channel is not None:
+                self._channel.close(_RESTARTED)
+
+    async def fetch(self, max_wait_ms: int) -> FetchResponse:
+        """Fetch the partitions of the session. ChannelError."""
+        channel, settings = self._channel, self._context.settings
+        assert channel is not None
+        request = FetchRequest(
+            replica_state=ReplicaState(
+                replica_id=settings.node_id, replica_epoch=self._context.broker_epoch()
+            ),
+            max_wait_ms=max_wait_ms,
+            min_bytes=settings.replica_fetch_min_bytes,
+            max_bytes=settings.replica_fetch_response_max_bytes,
+            topics=[],
+            forgotten_topics_data=[],
+        )
+        self.session.fill(request, settings.replica_fetch_max_bytes)
+        response = await channel.call(request, FetchResponse, self._timeout_s)
+        self.session.handle_response(response)
+        return response
+
+    async def list_offset(self, fetch_state: PartitionFetchState, timestamp: int) -> int | None:
+        """The leader's offset for `timestamp`, None if it answers an error. ChannelError."""
+        assert self._channel is not None
+        partition = fetch_state.partition
+        wanted = ListOffsetsPartition(
+            partition_index=partition.index,
+            current_leader_epoch=fetch_state.leader_epoch,
+            timestamp=timestamp,
+        )
+        request = ListOffsetsRequest(
+            replica_id=self._context.settings.node_id,
+            topics=[ListOffsetsTopic(name=partition.topic, partitions=[wanted])],
+        )
+        response = await self._channel.call(request, ListOffsetsResponse, self._timeout_s)
+        for topic in response.topics:
+            for found in topic.partitions:
+                if not found.error_code:
+                    return found.offset
+        return None

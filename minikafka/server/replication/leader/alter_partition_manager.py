@@ -1,0 +1,153 @@
+"""Proposes changes of ISRs to the controller (AlterPartition, KIP-497).
+
+All that have come up go in one request, and there is one request at a time. A change that nobody
+has answered is proposed again, until it is answered or outdated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Protocol
+
+from minikafka.channel.backoff import Backoff
+from minikafka.protocol.errors import KafkaError, error_code
+from minikafka.protocol.messages.alter_partition import (
+    AlterPartitionRequest,
+    AlterPartitionRequestTopicData,
+    AlterPartitionResponse,
+    AlterPartitionResponsePartitionData,
+)
+from minikafka.server.replication.leader.isr import IsrChange, Outcome, to_request
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from random import Random
+    from uuid import UUID
+
+    from minikafka.protocol.types import Message
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.replication.partition import Partition
+
+logger = logging.getLogger("minikafka.replicas")
+
+_ALTER_PARTITION_VERSION = 3
+_RETRY_MS, _RETRY_MAX_MS = 20, 200
+_LOGGED_CHANGES = 5
+"""How many changes of one request the log names."""
+
+
+class Controller(Protocol):
+    """The way to the active controller."""
+
+    async def handle(self, request: Message, version: int, client_id: str | None) -> Message:
+        """Decide `request`; raises `KafkaError` when it is refused as a whole."""
+        ...
+
+
+class AlterPartitionManager:
+    """The ISR changes of one broker on their way to the controller.
+
+    `on_answer` takes what the controller says of one change, and returns what that means.
+    """
+
+    def __init__(
+        self,
+        node_id: int,
+        on_answer: Callable[[IsrChange, AlterPartitionResponsePartitionData], Outcome],
+    ) -> None:
+        self._node_id = node_id
+        self._on_answer = on_answer
+        self._unsent: dict[Partition, IsrChange] = {}
+        self._is_sending = False
+        self._controller: Controller | None = None
+
+    def start(
+        self, controller: Controller, broker_epoch: Callable[[], int], scope: Scope, random: Random
+    ) -> None:
+        """Take changes from now on; `broker_epoch` returns this broker's."""
+        self._controller = controller
+        self._broker_epoch = broker_epoch
+        self._scope = scope
+        self._backoff = Backoff(random, _RETRY_MS, _RETRY_MAX_MS)
+
+    def stop(self) -> None:
+        """Propose nothing more."""
+        self._controller = None
+
+    @property
+    def is_running(self) -> bool:
+        """Whether changes can be submitted."""
+        return self._controller is not None
+
+    def submit(self, change: IsrChange) -> None:
+        """Propose a change with the next request."""
+        self._unsent[change.partition] = change
+        if not self._is_sending:
+            self._is_sending = True
+            self._scope.spawn(self._send_all(), "alter partitions")
+
+    async def _send_all(self) -> None:
+        """Send requests until every change is answered or outdated."""
+        try:
+            while self._controller is not None:
+                changes = [change for change in self._unsent.values() if change.is_pending]
+                self._unsent.clear()
+                if not changes:
+                    return
+                logger.info("proposes the ISR of %s", _summary(changes))
+                try:
+                    unanswered = await self._send(self._controller, changes)
+                except KafkaError as error:
+                    logger.info("the controller has not altered partitions yet: %s", error)
+                    unanswered = changes
+                if unanswered:
+                    for change in unanswered:
+                        if change.is_pending:
+                            self._unsent[change.partition] = change
+                    await asyncio.sleep(self._backoff.next_delay_s())
+                else:
+                    self._backoff.reset()
+        finally:
+            self._is_sending = False
+
+    async def _send(self, controller: Controller, changes: list[IsrChange]) -> list[IsrChange]:
+        """One request; returns the changes to propose again. Raises `KafkaError`."""
+        broker_epoch = self._broker_epoch()
+        topics: dict[UUID, AlterPartitionRequestTopicData] = {}
+        for change in changes:
+            topic_id = change.partition.topic_id
+            topic = topics.get(topic_id)
+            if topic is None:
+                topic = topics[topic_id] = AlterPartitionRequestTopicData(
+                    topic_id=topic_id, partitions=[]
+                )
+            topic.partitions.append(to_request(change, broker_epoch))
+        request = AlterPartitionRequest(
+            broker_id=self._node_id, broker_epoch=broker_epoch, topics=list(topics.values())
+        )
+        response = await controller.handle(request, _ALTER_PARTITION_VERSION, None)
+        assert isinstance(response, AlterPartitionResponse)
+        if response.error_code:
+            raise KafkaError(error_code(response.error_code))
+        answers = {
+            (topic.topic_id, answer.partition_index): answer
+            for topic in response.topics
+            for answer in topic.partitions
+        }
+        unanswered = []
+        for change in changes:
+            answer = answers.get((change.partition.topic_id, change.partition.index))
+            if answer is None or self._on_answer(change, answer) is Outcome.RETRY:
+                unanswered.append(change)
+        return unanswered
+
+
+def _summary(changes: list[IsrChange]) -> str:
+    """The first few changes, and how many more go with the same request."""
+    named = [
+        f"{change.partition.name} as {sorted(change.isr)} instead of {sorted(change.partition.isr)}"
+        for change in changes[:_LOGGED_CHANGES]
+    ]
+    more = len(changes) - len(named)
+    return ", ".join(named) + (f" and of {more} more" if more else "")

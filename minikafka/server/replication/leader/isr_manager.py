@@ -1,0 +1,138 @@
+"""Keeps the in-sync replicas of the partitions that this broker leads.
+
+Whether a follower may join is looked at whenever it fetches, or its broker comes back; whether one
+has fallen behind, every half of `replica.lag.time.max.ms`. The rules are in `isr`; the controller
+decides (`alter_partition_manager`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.errors import error_code
+from minikafka.server.replication.leader.alter_partition_manager import AlterPartitionManager
+from minikafka.server.replication.leader.isr import (
+    IsrChange,
+    Outcome,
+    apply_answer,
+    outcome_of,
+    prepare_isr_expand,
+    prepare_isr_shrink,
+    update_joining,
+)
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import NO_EPOCH
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from random import Random
+
+    from minikafka.protocol.messages.alter_partition import AlterPartitionResponsePartitionData
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.replication.leader.alter_partition_manager import Controller
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.purgatory import Purgatory
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.replicas")
+
+
+class IsrManager:
+    """Who is in sync, for every partition that this broker leads."""
+
+    def __init__(
+        self, *, settings: BrokerSettings, image: MetadataImage, purgatory: Purgatory
+    ) -> None:
+        self._lag_max_ms = settings.replica_lag_time_max_ms
+        self._image = image
+        self._purgatory = purgatory
+        self._alter_partition = AlterPartitionManager(settings.node_id, self._handle_answer)
+        self._leading: dict[Partition, None] = {}
+        self._timer: asyncio.TimerHandle | None = None
+
+    def start(
+        self, controller: Controller, broker_epoch: Callable[[], int], scope: Scope, random: Random
+    ) -> None:
+        """Propose changes from now on; `broker_epoch` returns this broker's."""
+        self._alter_partition.start(controller, broker_epoch, scope, random)
+        self._check_all()
+
+    def stop(self) -> None:
+        """Propose nothing more."""
+        self._alter_partition.stop()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def role_changed(self, partition: Partition) -> None:
+        """A partition has taken the role that the metadata give it, or has left this broker."""
+        if partition.is_leader:
+            self._leading[partition] = None
+            partition.is_eligible = self.is_eligible
+            self.maybe_expand_isr(partition)
+        else:
+            self._leading.pop(partition, None)
+
+    def publish(self, delta: MetadataDelta) -> None:
+        """Brokers have come, gone, been fenced or unfenced."""
+        if not delta.changed_brokers:
+            return
+        for partition in self._leading:
+            if not delta.changed_brokers.isdisjoint(partition.followers):
+                self.maybe_expand_isr(partition)
+                # DeleteRecords waits for the followers that are alive.
+                self._purgatory.deleted(partition)
+
+    def is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
+        """Whether a broker may join an ISR, if it is the one with that epoch (-1: any)."""
+        broker = self._image.brokers.get(broker_id)
+        return broker is not None and broker.is_active and broker_epoch in (NO_EPOCH, broker.epoch)
+
+    def maybe_expand_isr(self, partition: Partition) -> None:
+        """Propose to add the followers that have caught up."""
+        if len(partition.isr) > len(partition.followers):
+            return
+        now_ms = loop_time_ms()
+        if update_joining(partition, now_ms, self._lag_max_ms):
+            self._purgatory.committed(partition)
+        if self._alter_partition.is_running:
+            change = prepare_isr_expand(partition, now_ms, self._lag_max_ms)
+            if change is not None:
+                self._alter_partition.submit(change)
+
+    def maybe_shrink_isr(self, partition: Partition) -> None:
+        """Propose to remove the followers that have fallen behind."""
+        change = prepare_isr_shrink(partition, loop_time_ms(), self._lag_max_ms)
+        if change is not None:
+            self._alter_partition.submit(change)
+
+    def _check_all(self) -> None:
+        delay_s = max(1, self._lag_max_ms // 2) / 1000
+        self._timer = asyncio.get_running_loop().call_later(delay_s, self._check_all)
+        for partition in self._leading:
+            if partition.followers:
+                self.maybe_expand_isr(partition)
+                self.maybe_shrink_isr(partition)
+
+    def _handle_answer(
+        self, change: IsrChange, answer: AlterPartitionResponsePartitionData
+    ) -> Outcome:
+        partition = change.partition
+        code = error_code(answer.error_code)
+        outcome = outcome_of(code)
+        if outcome is Outcome.DECIDED:
+            apply_answer(change, answer)
+            self._purgatory.committed(partition)
+            if partition.is_leader:
+                self.maybe_expand_isr(partition)
+            return outcome
+        logger.debug("%r: the ISR %s is refused: %s", partition, sorted(change.isr), code.name)
+        if outcome is Outcome.REFUSED and change.is_pending:
+            partition.withdraw()
+            if partition.advance_high_watermark():
+                self._purgatory.committed(partition)
+        return outcome

@@ -1,0 +1,258 @@
+"""Reads partitions for Fetch requests: who may read, from which offset, and up to which.
+
+A consumer reads below the high watermark, or below the last stable offset with `read_committed`
+(KIP-98): from the leader, or from a follower that the leader has named (KIP-392). A replica reads
+to the end of the log, and acknowledges everything below the offset that it asks for. A request that
+has the epoch of the reader's last record is told where the reader's log differs from this one
+(KIP-595).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.disk import FileRegion
+from minikafka.server.replication.fetched_partitions import CONSUMER
+from minikafka.server.replication.leader.follower_state import UNKNOWN
+from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
+from minikafka.server.replication.partition import NO_EPOCH, Partition
+from minikafka.server.security.authorizer.rights import Right
+
+if TYPE_CHECKING:
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.replication.fetched_partitions import PartitionFetch
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.security.authorizer.caller import Caller
+    from minikafka.server.settings.broker import BrokerSettings
+
+_VERSION_OF_FOLLOWER_FETCH: Final = 11
+_AT_ONCE_BYTES: Final = 128 << 10
+"""Of one answer, no more is read while it is made: it stays in memory until it is sent."""
+
+
+@dataclass(slots=True)
+class FetchParams:
+    """What a fetch says besides its partitions, and who sends it.
+
+    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`). `caller` is
+    None without an authorizer.
+    """
+
+    api_version: int
+    max_wait_ms: int
+    min_bytes: int
+    max_bytes: int
+    replica_id: int = CONSUMER
+    broker_epoch: int = NO_EPOCH
+    reads_committed: bool = False
+    rack: str = ""
+    caller: Caller | None = None
+
+
+@dataclass(slots=True)
+class PartitionRead:
+    """What was read of a partition; whoever receives it releases the region.
+
+    There are no records when `is_elsewhere`: the fetcher has to go on at another offset, for its
+    log parts from this one in (epoch, end offset) `diverging`, or at the `preferred_replica`.
+    `aborted` are the transactions to leave out, None unless committed records are wanted.
+    """
+
+    records: bytes | FileRegion
+    size: int
+    high_watermark: int
+    last_stable_offset: int
+    log_start_offset: int
+    aborted: list[Any] | None = None
+    is_elsewhere: bool = False
+    diverging: tuple[int, int] | None = None
+    preferred_replica: int = NO_PREFERENCE
+
+    def release(self) -> None:
+        """Unpin the file: this read is not sent."""
+        if isinstance(self.records, FileRegion):
+            self.records.release()
+
+
+class PartitionReader:
+    """Reads the partitions of this broker, for consumers and for other replicas."""
+
+    __slots__ = ("_at_once_bytes", "_image", "_selects_replicas", "replicas")
+
+    def __init__(
+        self, replicas: ReplicaManager, image: MetadataImage, settings: BrokerSettings
+    ) -> None:
+        self.replicas = replicas
+        self._image = image
+        self._selects_replicas = settings.replica_selector_class is not None
+        self._at_once_bytes = 0 if settings.minikafka_send_path == "sendfile" else _AT_ONCE_BYTES
+
+    def read(
+        self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
+    ) -> PartitionRead | None:
+        """Read a partition for an answer that has `answer_bytes` of others already; None when there
+        is nothing new.
+
+        Raises KafkaError: 1 offset, 3, 100, 103 unknown, 29 denied, 6 not the leader, 74, 75
+        epoch, 2, 56 storage.
+        """
+        partition = fetch.partition
+        if partition is None or partition.retired:
+            partition = self._resolve(fetch, params)
+        if fetch.current_leader_epoch != partition.leader_epoch:
+            partition.check_epoch(fetch.current_leader_epoch)
+        if params.replica_id != CONSUMER:
+            return self._read_for_replica(partition, fetch, params, answer_bytes, is_first_try)
+        if not partition.is_leader and params.api_version < _VERSION_OF_FOLLOWER_FETCH:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if fetch.last_fetched_epoch >= 0 or params.rack:
+            elsewhere = _diverging(partition, fetch) or self._nearer(partition, fetch, params.rack)
+            if elsewhere is not None:
+                return elsewhere
+        if not params.reads_committed:
+            return self._read_log(partition, fetch, params, partition.high_watermark, answer_bytes)
+        bound = partition.last_stable_offset()
+        read = self._read_log(partition, fetch, params, bound, answer_bytes)
+        if read is None:
+            return None
+        log, offset = partition.log.reader, fetch.fetch_offset
+        end = log.end_of_read(offset, read.size)
+        read.aborted = log.aborted_transactions(offset, end)
+        return read
+
+    def _resolve(self, fetch: PartitionFetch, params: FetchParams) -> Partition:
+        """Find the replica of a fetch, if it may be read.
+
+        A fetch by id learns its topic's name once and keeps it, as in Kafka: when the topic is
+        deleted, its session hears of an unknown topic (3), or of another one of that name (103).
+        """
+        fetch.partition = None
+        if params.api_version >= VERSION_OF_TOPIC_IDS:
+            topic = self._image.topics_by_id.get(fetch.topic_id)
+            if topic is not None:
+                fetch.topic = topic.name
+            elif not fetch.topic:
+                raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if params.caller is not None and params.replica_id == CONSUMER:
+            params.caller.require(Right.READ_TOPIC, fetch.topic)
+        partition = self.replicas.partition(fetch.topic, fetch.index)
+        if fetch.topic_id.int not in (0, partition.topic_id.int):
+            raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID)
+        fetch.partition = partition
+        return partition
+
+    def _read_for_replica(
+        self,
+        partition: Partition,
+        fetch: PartitionFetch,
+        params: FetchParams,
+        answer_bytes: int,
+        is_first_try: bool,
+    ) -> PartitionRead | None:
+        """All that this leader has; where the replica's own log ends is taken note of."""
+        fetches, log = self.replicas.follower_fetches, partition.log
+        offset, replica_id = fetch.fetch_offset, params.replica_id
+        fetches.check_replica(
+            partition, replica_id, params.broker_epoch, fetch.current_leader_epoch
+        )
+        bound = log.log_end_offset
+        if fetch.last_fetched_epoch != partition.leader_epoch or offset > bound:
+            elsewhere = _diverging(partition, fetch)
+            if elsewhere is not None:
+                return elsewhere
+        # A fetch that waits acknowledges nothing new, unless this leader has only begun to lead.
+        is_new = is_first_try or partition.followers[replica_id].log_end_offset == UNKNOWN
+        if is_new and log.log_start_offset <= offset <= bound:
+            fetches.update_fetch_state(
+                partition,
+                replica_id,
+                offset,
+                broker_epoch=params.broker_epoch,
+                log_start_offset=fetch.log_start_offset,
+            )
+        if partition.throttled_as_leader and fetches.should_throttle(partition, replica_id):
+            fetch.has_read_all = False
+            if log.log_start_offset <= offset <= bound:
+                return None
+        return self._read_log(partition, fetch, params, bound, answer_bytes)
+
+    def _nearer(
+        self, partition: Partition, fetch: PartitionFetch, rack: str
+    ) -> PartitionRead | None:
+        """That a consumer in `rack` should ask another replica (KIP-392), if there is a nearer."""
+        if not rack or not self._selects_replicas or not partition.is_leader:
+            return None
+        rack_of = self.replicas.follower_fetches.rack_of
+        preferred = nearest_replica(partition, fetch.fetch_offset, rack, rack_of)
+        if preferred == NO_PREFERENCE:
+            return None
+        return replace(without_records(partition), is_elsewhere=True, preferred_replica=preferred)
+
+    def _read_log(
+        self,
+        partition: Partition,
+        fetch: PartitionFetch,
+        params: FetchParams,
+        bound: int,
+        answer_bytes: int,
+    ) -> PartitionRead | None:
+        """The records below `bound`, as many as the limits allow and at least one whole batch."""
+        log, offset = partition.log, fetch.fetch_offset
+        if offset == bound:
+            fetch.has_read_all = True
+            return None
+        limit = min(fetch.max_bytes, params.max_bytes - answer_bytes)
+        records: bytes | FileRegion | None
+        try:
+            records = log.reader.read_recent(
+                offset, bound, min(limit, self._at_once_bytes - answer_bytes)
+            )
+            if records is not None:
+                size = len(records)
+            else:
+                found = log.read(
+                    offset,
+                    limit,
+                    max_offset=bound,
+                    min_one_batch=not answer_bytes,
+                    min_bytes=params.min_bytes,
+                )
+                records, size = found.region, found.size
+        except OSError as error:
+            self.replicas.storage_failed(partition, error)
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
+        if records is None:
+            fetch.has_read_all = offset >= bound
+            return None
+        high_watermark = partition.high_watermark
+        stable = log.last_stable_offset(high_watermark)
+        return PartitionRead(records, size, high_watermark, stable, log.log_start_offset)
+
+
+def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:
+    """(epoch, end offset) where a fetcher's log parts from this one, or None (KIP-595).
+
+    Raises KafkaError 1 for an epoch newer than any this log had, or an offset before its start.
+    """
+    if last_epoch < 0:
+        return None
+    epoch, end = partition.log.end_offset_for_epoch(last_epoch)
+    if epoch == NO_EPOCH or offset < partition.log.log_start_offset:
+        raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
+    return (epoch, end) if epoch < last_epoch or end < offset else None
+
+
+def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | None:
+    fetch.has_read_all = False
+    found = diverging_epoch(partition, fetch.fetch_offset, fetch.last_fetched_epoch)
+    return found and replace(without_records(partition), is_elsewhere=True, diverging=found)
+
+
+def without_records(partition: Partition, aborted: list[Any] | None = None) -> PartitionRead:
+    """What is told of a partition that has nothing new to read."""
+    log, high_watermark = partition.log, partition.high_watermark
+    last_stable_offset = log.last_stable_offset(high_watermark)
+    return PartitionRead(b"", 0, high_watermark, last_stable_offset, log.log_start_offset, aborted)

@@ -1,0 +1,338 @@
+"""The partitions of this broker, and the role that it has in each.
+
+Roles come from the metadata, never from requests: `load` takes them at the start, `publish` with
+every committed change. Logs wait their turn in `storage.creation_queue` and `deletion_queue`. What
+happens by age is in `storage.maintenance`.
+
+An I/O error takes the log directory offline: its partitions are answered KAFKA_STORAGE_ERROR, the
+others go on (with one directory the owner ends the process, as Kafka does). A full disk does not:
+see `full_directories`.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from random import Random
+from uuid import UUID
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.runtime.clock import WallClock
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import is_shortage
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
+from minikafka.server.replication.follower.fetcher_manager import ReplicaFetcherManager
+from minikafka.server.replication.leader.follower_fetch_waits import FollowerFetchWaits
+from minikafka.server.replication.leader.follower_fetches import FollowerFetches
+from minikafka.server.replication.leader.isr_manager import IsrManager
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.storage.alter_log_dirs import ReplicaAlterLogDirsManager
+from minikafka.server.replication.storage.creation_queue import LogCreationQueue
+from minikafka.server.replication.storage.deletion_queue import LogDeletionQueue
+from minikafka.server.replication.storage.full_directories import FullDirectories
+from minikafka.server.replication.storage.log_manager import LogManager
+from minikafka.server.replication.storage.topic_configs import TopicConfigs
+from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.replicas")
+
+OfflineReport = Callable[[LogDirectory, OSError], None]
+
+
+class ReplicaManager:
+    """Every partition of this broker by name and by id, and who works on them.
+
+    `on_started` are told of every replica that begins to be served, `on_misplaced` of one that
+    may not be in the directory where the controller believes it.
+    """
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        image: MetadataImage,
+        directories: Sequence[LogDirectory],
+        purgatory: Purgatory,
+        wall_clock: WallClock,
+        random: Random,
+        on_offline: OfflineReport,
+    ) -> None:
+        """`directories` are those that could be opened; the others of `log.dirs` are offline."""
+        self._node_id = settings.node_id
+        self._image = image
+        self._configs = TopicConfigs(settings, image)
+        self._purgatory = purgatory
+        self._on_offline = on_offline
+        self._by_name: dict[tuple[str, int], Partition] = {}
+        self._by_id: dict[tuple[int, int], Partition] = {}  # as a number, an id hashes fast
+        # Replicas that the metadata put here and that are not served: their logs are still to be
+        # created, or found no room on their disk, or lie in a directory that is offline.
+        self._new = LogCreationQueue(wall_clock, self._start_replica)
+        self._without_room: dict[tuple[str, int], None] = {}
+        self._offline: dict[tuple[str, int], None] = {}
+        self.on_started: list[Callable[[Partition], None]] = []
+        self.on_misplaced: Callable[[str, int], None] = lambda topic, index: None
+        self.log_manager = LogManager(
+            settings=settings, directories=directories, wall_clock=wall_clock, random=random
+        )
+        self._deleted = LogDeletionQueue(self.log_manager, self.directory_failed)
+        self._full_directories = FullDirectories(self._room_again, self.directory_failed)
+        # For the partitions that this broker leads.
+        self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)
+        self.follower_fetch_waits = FollowerFetchWaits(purgatory)
+        self.follower_fetches = FollowerFetches(
+            settings=settings,
+            image=image,
+            purgatory=purgatory,
+            isr_manager=self.isr_manager,
+            waits=self.follower_fetch_waits,
+        )
+        self.alter_log_dirs = ReplicaAlterLogDirsManager(self, settings, wall_clock, random)
+        # For those that it follows.
+        self.fetcher_manager = ReplicaFetcherManager(settings)
+
+    # -- looking up ---------------------------------------------------------------------------
+
+    def __iter__(self) -> Iterator[Partition]:
+        return iter(self._by_name.values())
+
+    def __len__(self) -> int:
+        return len(self._by_name)
+
+    def find(self, topic: str, topic_id: UUID, index: int) -> Partition | None:
+        """The replica named by a request: by id where there is one (KIP-516), else by name."""
+        number = topic_id.int
+        return self._by_id.get((number, index)) if number else self._by_name.get((topic, index))
+
+    def partition(self, topic: str, index: int) -> Partition:
+        """The replica of a partition by name; raises its `absence`."""
+        found = self._by_name.get((topic, index))
+        if found is None:
+            raise self.absence(topic, index)
+        return found
+
+    def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
+        """The replica, which must lead in the client's epoch; raises also 6, 74, 75."""
+        found = self.partition(topic, index)
+        found.check_leader(current_leader_epoch)
+        return found
+
+    def absence(self, topic: str, index: int) -> KafkaError:
+        """Why a partition is not served here: 3 unknown, 56 offline, 6 it is elsewhere."""
+        if self._image.partition(topic, index) is None:
+            return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        if (topic, index) in self._offline or (topic, index) in self._without_room:
+            return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
+        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def in_directory(self, directory: LogDirectory) -> Iterator[Partition]:
+        """The partitions whose logs are in `directory`."""
+        return (partition for key, partition in self._by_name.items() if key in directory.logs)
+
+    def compacted(self) -> list[Partition]:
+        """The partitions of compacted topics."""
+        return [self._by_name[key] for key in self._configs.compacted() if key in self._by_name]
+
+    def high_watermarks(self, keys: Iterable[tuple[str, int]]) -> dict[tuple[str, int], int]:
+        """Of those (topic, index) that have a replica here."""
+        find = self._by_name.get
+        return {key: each.high_watermark for key in keys if (each := find(key)) is not None}
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Take what may change of the broker's settings while it runs: throttles, fetchers, how
+        long producers are remembered. Those of topics come with the metadata.
+        """
+        self.follower_fetches.reconfigure(settings)
+        self.fetcher_manager.reconfigure(settings)
+        self.log_manager.reconfigure(settings)
+        self.alter_log_dirs.reconfigure(settings)
+        for partition in self._by_name.values():
+            partition.log.producers.expiration_ms = settings.producer_id_expiration_ms
+
+    # -- following the metadata ---------------------------------------------------------------
+
+    def load(self) -> None:
+        """Open the logs of every partition that the image puts here; at start, before listening.
+
+        Directories of partitions that are not this broker's are set aside as strays. Raises
+        LogDirectoryError for a folder that is none of Kafka's, OSError, CorruptLogError.
+        """
+        self.log_manager.scan(self._image)
+        for topic, index, partition in self._image.partitions():
+            if self._node_id in partition.replicas:
+                self._start_replica(topic.name, index)
+
+    def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
+        """Follow one committed change of the metadata."""
+        for name, topic in delta.deleted_topics.items():
+            for index in topic.partitions:
+                self._delete_replica(name, topic.topic_id, index)
+        for name, index in sorted(delta.changed_partitions):
+            found = image.topics.get(name)
+            partition = None if found is None else found.partitions.get(index)
+            if found is None or partition is None:
+                continue
+            if self._node_id in partition.replicas:
+                self._update_replica(found, index, partition)
+            else:
+                self._delete_replica(name, found.topic_id, index)
+        self._deleted.run()
+        if self._configs.publish(delta):
+            for replica in self._by_name.values():
+                settings = self._configs.of(replica.topic)
+                if settings is not replica.log.settings:
+                    replica.configure(settings)
+        self.isr_manager.publish(delta)
+        self.fetcher_manager.publish(delta)
+        self.alter_log_dirs.publish(delta)
+        self._new.run()
+
+    def _start_replica(self, name: str, index: int) -> None:
+        """Open or create the log of a replica, and serve it in the role that it has."""
+        key, topic = (name, index), self._image.topics[name]
+        image = topic.partitions[index]
+        self._deleted.finish(key)
+        self._without_room.pop(key, None)  # a change of the metadata may come before there is room
+        logs = self.log_manager
+        directory = logs.directory_of(*key) or logs.choose_directory(*key, image)
+        if directory is None:
+            if logs.absent.is_lost(key, image):
+                self.on_misplaced(*key)
+            return
+        try:
+            log = logs.open_log(directory, topic, index, self._configs.of(topic.name))
+        except OSError as error:
+            (self._without_room if is_shortage(error) else self._offline)[key] = None
+            self.directory_failed(directory, error)
+            return
+        partition = Partition(self._node_id, topic.name, topic.topic_id, index, log)
+        known = directory.checkpoints.high_watermarks.get(key, 0)
+        partition.high_watermark = max(log.log_start_offset, min(known, log.log_end_offset))
+        self._by_name[key] = partition
+        self._by_id[topic.topic_id.int, index] = partition
+        self._offline.pop(key, None)
+        self._apply_role(partition, image)
+        for started in self.on_started:
+            started(partition)
+
+    def _update_replica(self, topic: TopicImage, index: int, image: PartitionImage) -> None:
+        partition = self._by_name.get((topic.name, index))
+        if partition is not None and partition.topic_id != topic.topic_id:
+            self._delete_replica(topic.name, partition.topic_id, index)
+            partition = None
+        if partition is None:
+            self._new.waiting[topic.name, index] = None
+            return
+        self._apply_role(partition, image)
+        self._purgatory.changed(partition)
+
+    def _apply_role(self, partition: Partition, image: PartitionImage) -> None:
+        partition.apply(image, loop_time_ms())
+        self._role_changed(partition)
+
+    def _role_changed(self, partition: Partition) -> None:
+        self.follower_fetch_waits.role_changed(partition)
+        self.isr_manager.role_changed(partition)
+        self.fetcher_manager.role_changed(partition)
+
+    def _delete_replica(self, topic: str, topic_id: UUID, index: int) -> None:
+        key = (topic, index)
+        partition = self._by_name.get(key)
+        if partition is not None:
+            if partition.topic_id != topic_id:
+                return
+            del self._by_name[key], self._by_id[topic_id.int, index]
+            self._retire(partition)
+        self.alter_log_dirs.cancel(topic, index)
+        for not_served in (self._new.waiting, self._without_room, self._offline):
+            not_served.pop(key, None)
+        self._deleted.waiting.setdefault(key, self._configs.of(topic))
+
+    def _retire(self, partition: Partition) -> None:
+        """End the work on a partition, and wake whoever waits for it: it is not served any more."""
+        partition.retire()
+        self._role_changed(partition)
+        self._purgatory.changed(partition)
+        partition.watchers.clear()
+        partition.replica_watchers.clear()
+
+    # -- moves between log directories --------------------------------------------------------
+
+    def assigned_directory(self, topic: str, index: int) -> UUID | None:
+        """Where the metadata have this broker's replica; None if they do not say."""
+        partition = self._image.partition(topic, index)
+        return None if partition is None else partition.directory_of(self._node_id)
+
+    def log_replaced(
+        self, partition: Partition, log: PartitionLog, directory: LogDirectory
+    ) -> None:
+        """Serve a replica from its copy in another directory; the log before may go."""
+        log.on_flush_due = partition.log.on_flush_due
+        if partition.is_leader:
+            log.assign_leader_epoch(partition.leader_epoch)
+        partition.log = log
+        partition.advance_high_watermark()
+        self.fetcher_manager.log_replaced(partition)
+        self._purgatory.changed(partition)
+        topic, index = partition.topic, partition.index
+        before = self.log_manager.directory_of(topic, index)
+        try:
+            self.log_manager.log_moved(topic, index, directory, log.settings.file_delete_delay_ms)
+        except OSError as error:
+            assert before is not None, "it was served from there"
+            self.directory_failed(before, error)
+
+    # -- failure and end ----------------------------------------------------------------------
+
+    def storage_failed(self, partition: Partition, error: OSError) -> None:
+        """A read or write of this partition's log failed."""
+        directory = self.log_manager.directory_of(partition.topic, partition.index)
+        if directory is not None:
+            self.directory_failed(directory, error)
+
+    def directory_failed(self, directory: LogDirectory, error: OSError) -> None:
+        """Take a directory offline with every partition in it, unless it is merely full."""
+        if directory not in self.log_manager.online_directories:
+            return
+        if is_shortage(error):
+            self._full_directories.add(directory, error)
+            return
+        logger.error("log directory %s is offline: %s", directory.path, error)
+        lost = list(self.in_directory(directory))
+        self.log_manager.directory_failed(directory, self._image)
+        self.alter_log_dirs.directory_failed(directory)
+        for partition in lost:
+            key = (partition.topic, partition.index)
+            self.alter_log_dirs.cancel(*key)
+            del self._by_name[key], self._by_id[partition.topic_id.int, partition.index]
+            self._offline[key] = None
+            self._retire(partition)
+        self._on_offline(directory, error)
+
+    def _room_again(self) -> None:
+        """Try again to open or create the logs for which there was no room."""
+        self._new.waiting.update(self._without_room)
+        self._without_room.clear()
+        self._new.run()
+
+    async def close(self, broker_epoch: int) -> None:
+        """Close every log cleanly, then write the marker that says so, directory by directory."""
+        self._new.waiting.clear()
+        self._deleted.finish_all()
+        self._full_directories.close()
+        self.alter_log_dirs.close()
+        self.fetcher_manager.stop()
+        self.isr_manager.stop()
+        for directory in self.log_manager.online_directories:
+            try:
+                await directory.close(
+                    clean=True,
+                    broker_epoch=broker_epoch,
+                    high_watermarks=self.high_watermarks(directory.logs),
+                )
+            except OSError as error:
+                logger.error("log directory %s was not closed cleanly: %s", directory.path, error)

@@ -1,0 +1,25 @@
+"""A partition as requests name it: by topic name, or by topic id (KIP-516), and an index."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from minikafka.server.replication.partition import Partition
+
+
+class RequestedPartition:
+    """What a request names, and the replica of this broker that was found for it last.
+
+    `partition` may have been retired since: then it must be looked up again.
+    """
+
+    __slots__ = ("index", "partition", "topic", "topic_id")
+
+    def __init__(self, topic: str, topic_id: UUID, index: int) -> None:
+        self.topic = topic
+        self.topic_id = topic_id
+        self.index = index
+        self.partition: Partition | None = None

@@ -1,0 +1,112 @@
+"""The batches of a log that a share fetch can carry: their headers are read as far as they are
+asked for, and their records never.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import HEADER_BYTES, read_header
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from minikafka.records.batch import BatchHeader
+    from minikafka.runtime.disk import FileRegion
+    from minikafka.server.log.partition_log import PartitionLog
+
+_READ_BYTES: Final = 4096
+"""The headers of many small batches, and little more than one of a large batch."""
+
+
+class LogBatches:
+    """The `Batches` of a `region` that begins with a whole batch; whoever gave it releases it.
+
+    With the `log` those of aborted transactions are kept back. Methods raise OSError, and
+    KafkaError 2 for bytes that are no batch.
+    """
+
+    __slots__ = (
+        "_buffer",
+        "_buffer_position",
+        "_headers",
+        "_last_offsets",
+        "_log",
+        "_positions",
+        "_region",
+        "first_offset",
+    )
+
+    def __init__(self, region: FileRegion, log: PartitionLog | None) -> None:
+        self._region = region
+        self._log = log
+        self._buffer, self._buffer_position = b"", 0
+        self._headers: list[BatchHeader] = []
+        self._last_offsets: list[int] = []
+        self._positions = [0]
+        """Where each batch begins, and the last one ends."""
+        if not self._read_header():
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE)
+        self.first_offset = self._headers[0].base_offset
+
+    def end_of_batch(self, offset: int) -> int:
+        """The last offset of the first batch that reaches `offset`, or else of the last one."""
+        last_offsets = self._last_offsets
+        while last_offsets[-1] < offset:
+            if not self._read_header():
+                return last_offsets[-1]
+        return last_offsets[bisect_left(last_offsets, offset)]
+
+    def borders(self, first_offset: int, last_offset: int) -> list[int]:
+        """Where batches begin behind `first_offset`, up to `last_offset`."""
+        headers = self._between(first_offset, last_offset)
+        return [each.base_offset for each in headers if each.base_offset > first_offset]
+
+    def aborted(self, first_offset: int, last_offset: int) -> Iterator[tuple[int, int]]:
+        """Those of these offsets that are records of aborted transactions; markers are not."""
+        if self._log is None:
+            return
+        by_producer: dict[int, list[int]] = {}
+        """Where each one's aborted transactions begin and end, in turns."""
+        for each in sorted(self._log.reader.aborted_transactions(first_offset, last_offset + 1)):
+            by_producer.setdefault(each.producer_id, []).extend(
+                (each.first_offset, each.last_offset)
+            )
+        for header in self._between(first_offset, last_offset) if by_producer else ():
+            ends = by_producer.get(header.producer_id, ())
+            if header.is_transactional and bisect_right(ends, header.base_offset) % 2:
+                yield max(header.base_offset, first_offset), min(header.last_offset, last_offset)
+
+    def narrow_region(self, first_offset: int, last_offset: int) -> None:
+        """Leave in the region only the batches from the one to the other of these offsets."""
+        begin = self._positions[bisect_left(self._last_offsets, first_offset)]
+        end = self._positions[bisect_left(self._last_offsets, last_offset) + 1]
+        self._region.position += begin
+        self._region.size = end - begin
+
+    def _between(self, first_offset: int, last_offset: int) -> list[BatchHeader]:
+        begin = bisect_left(self._last_offsets, first_offset)
+        end = bisect_left(self._last_offsets, last_offset) + 1
+        return [each for each in self._headers[begin:end] if each.base_offset <= last_offset]
+
+    def _read_header(self) -> bool:
+        """False if the region has no further whole batch."""
+        position, region = self._positions[-1], self._region
+        if position + HEADER_BYTES > region.size:
+            return False
+        if position + HEADER_BYTES > self._buffer_position + len(self._buffer):
+            self._buffer, self._buffer_position = region.read(position, _READ_BYTES), position
+            if len(self._buffer) < HEADER_BYTES:
+                raise KafkaError(ErrorCode.CORRUPT_MESSAGE)
+        header = read_header(self._buffer, position - self._buffer_position)
+        end = position + header.size_bytes
+        if end < position + HEADER_BYTES:
+            raise KafkaError(ErrorCode.CORRUPT_MESSAGE)
+        if end > region.size:
+            return False
+        self._headers.append(header)
+        self._last_offsets.append(header.last_offset)
+        self._positions.append(end)
+        return True

@@ -1,0 +1,257 @@
+"""Moves replicas to other log directories of this broker while they are in use (KIP-113).
+
+    copy        the log, as it is, into a future log in the other directory
+    report      that directory to the controller, when the copy is nearly complete (KIP-858)
+    replace     the log by its copy, in one turn of the loop, once the metadata name the directory
+
+A crash leaves one whole log in every moment. Before the replacement that is the old one: the copy
+is thrown away at the next start, and the move begins again. After it the metadata tell the new one
+from what may be left of the old one. One replica is copied at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import TYPE_CHECKING, Protocol
+
+from minikafka.protocol.errors import KafkaError
+from minikafka.records.errors import CorruptRecordError
+from minikafka.runtime.entropy import random_uuid
+from minikafka.server.log.future_log import (
+    COPIED_AT_ONCE_BYTES,
+    copy_next_batches,
+    create_future_log,
+    replace_log,
+)
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.replication.loop_time import loop_time_ms
+from minikafka.server.replication.throttling import ReplicationQuota
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from random import Random
+    from uuid import UUID
+
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.metadata.delta import MetadataDelta
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.replication.storage.log_manager import LogManager
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOG = logging.getLogger("minikafka.replicas")
+
+_LITTLE_BYTES = 1 << 20
+"""So much may be copied and flushed while everybody else waits."""
+
+
+class Replicas(Protocol):
+    """What moves need of the replica manager."""
+
+    log_manager: LogManager
+    on_misplaced: Callable[[str, int], None]
+
+    def partition(self, topic: str, index: int) -> Partition: ...
+    def assigned_directory(self, topic: str, index: int) -> UUID | None: ...
+    def log_replaced(
+        self, partition: Partition, log: PartitionLog, directory: LogDirectory
+    ) -> None: ...
+
+
+class FutureReplica:
+    """A replica on its way to `directory`. `is_reported`: it is nearly there, and the controller
+    may count it there.
+    """
+
+    def __init__(self, partition: Partition, directory: LogDirectory, log: PartitionLog) -> None:
+        self.partition = partition
+        self.directory = directory
+        self.log = log
+        self.is_reported = False
+        self.metadata_changed = asyncio.Event()
+        self.task: asyncio.Task[None] | None = None
+        self.truncation_count = partition.log.segments.truncation_count
+
+    @property
+    def directory_id(self) -> UUID | None:
+        """As the metadata name it."""
+        return self.directory.meta.directory_id
+
+
+class ReplicaAlterLogDirsManager:
+    """The moves of one broker."""
+
+    def __init__(
+        self,
+        replicas: Replicas,
+        settings: BrokerSettings,
+        wall_clock: WallClock,
+        random: Random,
+    ) -> None:
+        self._replicas = replicas
+        self._wall_clock = wall_clock
+        self._random = random
+        self._scope: Scope | None = None
+        self._futures: dict[tuple[str, int], FutureReplica] = {}
+        self._copying = asyncio.Lock()
+        self._quota = ReplicationQuota(
+            settings.alter_log_dirs_replication_quota_window_num,
+            settings.alter_log_dirs_replication_quota_window_size_seconds * 1000,
+        )
+
+    def start(self, scope: Scope) -> None:
+        """Take up the moves that the last process did not finish."""
+        self._scope = scope
+        logs = self._replicas.log_manager
+        for key, directory in logs.interrupted_moves.items():
+            if directory in logs.online_directories:
+                with suppress(KafkaError):  # it is offline
+                    self.move(self._replicas.partition(*key), directory)
+        logs.interrupted_moves.clear()
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Take another rate at which replicas may be copied."""
+        self._quota.limit = settings.replica_alter_log_dirs_io_max_bytes_per_second
+
+    def publish(self, delta: MetadataDelta) -> None:
+        """The metadata may name the directories now that were reported."""
+        for key, future in self._futures.items():
+            if key in delta.changed_partitions:
+                future.metadata_changed.set()
+
+    def future(self, topic: str, index: int) -> FutureReplica | None:
+        """Where a replica is being moved to; None if it stays."""
+        return self._futures.get((topic, index))
+
+    def __iter__(self) -> Iterator[FutureReplica]:
+        return iter(list(self._futures.values()))
+
+    def move(self, partition: Partition, directory: LogDirectory) -> None:
+        """Begin to move a replica to `directory`; a move to anywhere else is given up. OSError."""
+        key = partition.topic, partition.index
+        present = self._futures.get(key)
+        if present is not None:
+            if present.directory is directory:
+                return
+            self.cancel(*key)
+        if key in directory.logs:
+            return
+        assert self._scope is not None, "started"
+        log = create_future_log(
+            directory,
+            partition.log,
+            partition.topic_id,
+            random_uuid(self._random),
+            self._wall_clock.now_ms(),
+        )
+        future = self._futures[key] = FutureReplica(partition, directory, log)
+        future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
+
+    def cancel(self, topic: str, index: int) -> None:
+        """The replica stays where it is, or is this broker's no more."""
+        future = self._futures.pop((topic, index), None)
+        if future is None:
+            return
+        if future.task is not None:
+            future.task.cancel()
+        self._discard(future)
+
+    def directory_failed(self, directory: LogDirectory) -> None:
+        """Nothing can be moved there."""
+        for key, future in list(self._futures.items()):
+            if future.directory is directory:
+                self.cancel(*key)
+
+    def close(self) -> None:
+        """Leave the copies as they are; the next start takes the moves up."""
+        for future in self:
+            if future.task is not None:
+                future.task.cancel()
+            future.log.close(clean=False)
+        self._futures.clear()
+
+    def _discard(self, future: FutureReplica) -> None:
+        future.log.close(clean=False)
+        try:
+            future.directory.discard_future(future.log.directory, self._wall_clock.now_ms())
+        except OSError as error:
+            _LOG.error("%s is left: %s", future.log.directory, error)
+        if future.is_reported:
+            self._replicas.on_misplaced(future.partition.topic, future.partition.index)
+
+    # -- one move ---------------------------------------------------------------------------------
+
+    async def _move(self, future: FutureReplica) -> None:
+        partition = future.partition
+        key = partition.topic, partition.index
+        try:
+            async with self._copying:
+                await self._copy(future)
+            future.is_reported = True
+            self._replicas.on_misplaced(*key)
+            while self._replicas.assigned_directory(*key) not in (None, future.directory_id):
+                await future.metadata_changed.wait()
+                future.metadata_changed.clear()
+            async with self._copying:
+                await self._copy(future)
+                self._replace(future)
+        except CorruptRecordError as error:
+            _LOG.error("%s stays where it is: %s", partition.name, error)
+            self._give_up(key, future)
+        except OSError as error:
+            _LOG.error("%s is not moved to %s: %s", partition.name, future.directory.path, error)
+            self._give_up(key, future)
+
+    def _give_up(self, key: tuple[str, int], future: FutureReplica) -> None:
+        if self._futures.get(key) is future:
+            del self._futures[key]
+            self._discard(future)
+
+    async def _copy(self, future: FutureReplica) -> None:
+        """Copy all, and flush it, until little has come meanwhile.
+
+        How much counts as little grows: a log that is written faster than that is moved, too.
+        """
+        little_bytes = _LITTLE_BYTES
+        while True:
+            copied_bytes = await self._copy_to_the_end(future)
+            await future.log.flush()
+            source = future.partition.log
+            is_intact = source.segments.truncation_count == future.truncation_count
+            if copied_bytes <= little_bytes and is_intact:
+                return
+            little_bytes *= 2
+
+    async def _copy_to_the_end(self, future: FutureReplica) -> int:
+        """Copy until the end is reached once; how many bytes."""
+        copied_bytes = 0
+        while step_bytes := self._copy_step(future):
+            copied_bytes += step_bytes
+            now_ms = loop_time_ms()
+            self._quota.record(step_bytes, now_ms)
+            await asyncio.sleep(self._quota.throttle_time_ms(now_ms) / 1000)
+            if step_bytes < COPIED_AT_ONCE_BYTES // 2:
+                break
+        return copied_bytes
+
+    def _copy_step(self, future: FutureReplica) -> int:
+        source = future.partition.log
+        if source.segments.truncation_count != future.truncation_count:
+            # What was cut may have been copied, and replaced by other records.
+            future.truncation_count = source.segments.truncation_count
+            future.log.truncate_fully_and_start_at(source.log_start_offset)
+        return copy_next_batches(source, future.log, self._wall_clock.now_ms())
+
+    def _replace(self, future: FutureReplica) -> None:
+        """In one turn of the loop: nothing can be appended meanwhile."""
+        while self._copy_step(future):
+            pass
+        partition, wall_ms = future.partition, self._wall_clock.now_ms()
+        source = partition.log
+        log = replace_log(future.directory, future.log, source, wall_ms)
+        del self._futures[partition.topic, partition.index]
+        self._replicas.log_replaced(partition, log, future.directory)
+        _LOG.info("%s is in %s now", partition.name, future.directory.path)

@@ -1,0 +1,199 @@
+"""The log cleaner: compacts the log with the largest dirty ratio, then the next one.
+
+Every `log.cleaner.backoff.ms`, by the age clock, it looks for logs that are due and compacts them
+one after the other (`minikafka.server.log.compaction`). It runs on the loop that serves requests, a
+fraction of a millisecond at a time (`cleaner_pace`, ADR 22).
+
+A log that cannot be compacted is left alone until the next start, after one line that says why.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import NamedTuple
+
+from minikafka.records.errors import MissingExtraError
+from minikafka.runtime.clock import AgeClock, AgeTimer, WallClock
+from minikafka.runtime.disk import Disk
+from minikafka.runtime.tasks import Scope
+from minikafka.server.log.compaction.compaction_pass import compact
+from minikafka.server.log.compaction.dirty_range import DirtySpan, dirty_span, is_due
+from minikafka.server.log.compaction.offset_map import OffsetMap
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import CorruptLogError, LogChangedError
+from minikafka.server.log.partition_log import PartitionLog
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.replica_manager import ReplicaManager
+from minikafka.server.replication.storage.cleaner_pace import CleanerPace
+from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.cleaner")
+
+PARTITIONS_PER_STEP = 100
+
+
+class LogToClean(NamedTuple):
+    """A log that is due, and the part of it that is dirty."""
+
+    log: PartitionLog
+    directory: LogDirectory
+    dirty: DirtySpan
+
+
+class LogCleaner:
+    """Compacts the logs of one broker. `settings` may be replaced while it runs."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        replicas: ReplicaManager,
+        disk: Disk,
+        wall_clock: WallClock,
+        age_clock: AgeClock,
+        scope: Scope,
+    ) -> None:
+        self.settings = settings
+        self._replicas = replicas
+        self._disk = disk
+        self._wall_clock = wall_clock
+        self._age_clock = age_clock
+        self._scope = scope
+        self._task: asyncio.Task[None] | None = None
+        self._backoff: AgeTimer | None = None
+        # Logs that failed, until they are closed or no longer compacted.
+        self._uncleanable: set[PartitionLog] = set()
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Go by these settings from the next step on; a changed backoff begins now."""
+        has_changed = settings.log_cleaner_backoff_ms != self.settings.log_cleaner_backoff_ms
+        self.settings = settings
+        if has_changed and self._backoff is not None and not self._backoff.cancelled:
+            self._backoff.cancel()
+            self._run_later()
+
+    def start(self) -> None:
+        """Begin, unless `log.cleaner.enable` is false; ends with the age clock, or `stop`."""
+        if self.settings.log_cleaner_enable:
+            self._run_later()
+
+    async def stop(self) -> None:
+        """Give up the present pass, if there is one: before the logs are closed."""
+        if self._backoff is not None:
+            self._backoff.cancel()
+        task, self._task = self._task, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    def _run_later(self) -> None:
+        self._backoff = self._age_clock.call_later(self.settings.log_cleaner_backoff_ms, self._run)
+
+    def _run(self) -> None:
+        self._task = self._scope.spawn(self._clean_all(), "log cleaner")
+
+    async def _clean_all(self) -> None:
+        """Compact logs until none is due, then wait."""
+        try:
+            while await self._clean_filthiest_log():
+                pass
+        except Exception as error:
+            logger.error("the log cleaner failed", exc_info=error)
+        self._task = None
+        self._run_later()
+
+    async def _clean_filthiest_log(self) -> bool:
+        """One pass; whether the next may follow at once."""
+        pace = CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
+        filthiest = await self._find_filthiest_log(pace)
+        return filthiest is not None and await self._clean(filthiest, pace)
+
+    async def _find_filthiest_log(self, pace: CleanerPace) -> LogToClean | None:
+        """The log with the largest dirty ratio of those that are due."""
+        found: LogToClean | None = None
+        wall_ms = self._wall_clock.now_ms()
+        partitions = self._replicas.compacted()
+        self._uncleanable.intersection_update([partition.log for partition in partitions])
+        for number, partition in enumerate(partitions, 1):
+            if not number % PARTITIONS_PER_STEP and pace.is_over(0):
+                await pace.rest()
+            log = partition.log
+            if "compact" not in log.settings.cleanup_policy or log in self._uncleanable:
+                continue
+            directory = self._replicas.log_manager.directory_of(log.topic, log.partition)
+            if directory is None or partition.retired:
+                continue
+            try:
+                dirty = self._dirty_span(partition, log, directory, wall_ms)
+            except OSError as error:
+                self._replicas.directory_failed(directory, error)
+                return None
+            if dirty and (found is None or dirty.dirty_ratio > found.dirty.dirty_ratio):
+                found = LogToClean(log, directory, dirty)
+        return found
+
+    def _dirty_span(
+        self, partition: Partition, log: PartitionLog, directory: LogDirectory, wall_ms: int
+    ) -> DirtySpan | None:
+        """What is dirty of a log, None if it is not due. OSError."""
+        try:
+            span = dirty_span(
+                log,
+                directory.cleaner_offsets.first_dirty(log),
+                high_watermark=partition.high_watermark,
+                wall_ms=wall_ms,
+            )
+        except CorruptLogError as error:
+            self._mark_uncleanable(log, error)
+            return None
+        return span if is_due(log, span) else None
+
+    async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> bool:
+        """Compact a log; false if its files have failed or gone."""
+        log, directory, dirty = filthiest
+        settings = self.settings
+        size_before = log.segments.size_bytes
+        keys = OffsetMap(
+            settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_io_buffer_load_factor
+        )
+        try:
+            await directory.cleaner_offsets.record_gaps(log)
+            first_dirty = await compact(
+                self._disk,
+                log,
+                dirty,
+                keys,
+                wall_ms=self._wall_clock.now_ms(),
+                pace=pace,
+                is_open=lambda: is_open(directory, log),
+            )
+            if is_open(directory, log):
+                await directory.cleaner_offsets.advance(log, first_dirty)
+        except LogChangedError:
+            logger.info("%s-%d: changed while compacted, later", log.topic, log.partition)
+        except (CorruptLogError, MissingExtraError) as error:
+            self._mark_uncleanable(log, error)
+        except OSError as error:
+            if is_open(directory, log):
+                self._replicas.directory_failed(directory, error)
+            return False
+        else:
+            logger.info(
+                "%s-%d: compacted up to offset %d, %d bytes of %d are left",
+                log.topic,
+                log.partition,
+                first_dirty,
+                log.segments.size_bytes,
+                size_before,
+            )
+        return True
+
+    def _mark_uncleanable(self, log: PartitionLog, error: Exception) -> None:
+        self._uncleanable.add(log)
+        logger.error("%s-%d: not compacted any more: %s", log.topic, log.partition, error)
+
+
+def is_open(directory: LogDirectory, log: PartitionLog) -> bool:
+    """Whether `log` is still the one in use."""
+    return directory.logs.get((log.topic, log.partition)) is log

@@ -1,0 +1,216 @@
+"""The log directories of a broker (`log.dirs`): which log lies where, and where a new one goes."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.runtime.entropy import random_uuid
+from minikafka.server.log.errors import LogDirectoryError
+from minikafka.server.metadata.directory_ids import LOST, names_a_directory
+from minikafka.server.replication.storage.absent_logs import AbsentLogs
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+    from random import Random
+    from uuid import UUID
+
+    from minikafka.runtime.clock import WallClock
+    from minikafka.server.log.directory import LogDirectory
+    from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.metadata.image import MetadataImage, PartitionImage, TopicImage
+    from minikafka.server.replication.partition import Partition
+    from minikafka.server.settings.broker import BrokerSettings
+    from minikafka.server.settings.topic import TopicSettings
+
+
+class LogManager:
+    """Opens, creates and deletes the logs of one broker.
+
+    `online_directories` are those that work, `absent` the logs that must exist and are not here.
+    """
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        directories: Sequence[LogDirectory],
+        wall_clock: WallClock,
+        random: Random,
+    ) -> None:
+        """`directories` are those that could be opened; the others of `log.dirs` are offline."""
+        self._node_id = settings.node_id
+        self.producer_expiration_ms = settings.producer_id_expiration_ms
+        self._wall_clock = wall_clock
+        self._random = random
+        self.online_directories = list(directories)
+        self._directories: dict[tuple[str, int], LogDirectory] = {}
+        # Where replicas were being moved to when the last process ended.
+        self.interrupted_moves: dict[tuple[str, int], LogDirectory] = {}
+        # Where replicas shall go that are not here yet.
+        self._wanted: dict[tuple[str, int], LogDirectory] = {}
+        self._cordoned: frozenset[str] = frozenset()
+        self.absent = AbsentLogs(settings.node_id, self._online, len(settings.log_dirs))
+
+    def scan(self, image: MetadataImage) -> None:
+        """Find the logs of earlier runs. Those that are not assigned to this broker, by topic,
+        partition and topic id, are set aside as strays, and so are those of a replica that the
+        metadata have in another directory with a log of it. LogDirectoryError, OSError.
+        """
+        for directory in self.online_directories:
+            for found in directory.scan(self._wall_clock.now_ms()):
+                key = found.topic, found.partition
+                stray: LogDirectory | None = None
+                if not self._is_assigned(image, *key, found.topic_id):
+                    stray = directory
+                elif key in self._directories:
+                    stray = self._superseded(image, key, directory)
+                if stray is not directory:
+                    self._directories[key] = directory
+                if stray is not None:
+                    stray.set_aside(*key, random_uuid(self._random))
+                    if found.topic_id is not None:
+                        stray.checkpoints.forget(*key)
+        being_moved = {key for d in self.online_directories for key in d.future_paths}
+        self.absent.find(image, self._directories, being_moved)
+        for directory in self.online_directories:
+            for key, path in directory.future_paths.items():
+                if key not in self.absent:
+                    directory.discard_future(path, self._wall_clock.now_ms())
+                    if self._directories.get(key, directory) is not directory:
+                        self.interrupted_moves[key] = directory
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Take other directories that get no new replicas, and another expiry of producers."""
+        cordoned = settings.cordoned_log_dirs
+        self._cordoned = frozenset(settings.log_dirs if "*" in cordoned else cordoned)
+        self.producer_expiration_ms = settings.producer_id_expiration_ms
+
+    def is_cordoned(self, directory: LogDirectory) -> bool:
+        """Whether it gets no new replicas (KIP-1066)."""
+        return directory.path in self._cordoned
+
+    def _is_assigned(
+        self, image: MetadataImage, topic: str, index: int, topic_id: UUID | None
+    ) -> bool:
+        known = image.topics.get(topic)
+        return (
+            known is not None
+            and known.topic_id == topic_id
+            and index in known.partitions
+            and self._node_id in known.partitions[index].replicas
+        )
+
+    def _superseded(
+        self, image: MetadataImage, key: tuple[str, int], second: LogDirectory
+    ) -> LogDirectory:
+        """Which of the two directories with a log of this replica is not its own any more."""
+        first = self._directories[key]
+        assigned = image.topics[key[0]].partitions[key[1]].directory_of(self._node_id)
+        if assigned == first.meta.directory_id:
+            return second
+        if assigned == second.meta.directory_id:
+            return first
+        raise LogDirectoryError(
+            second.log_path(*key),
+            f"there is another log of this partition in {first.path}, and the metadata do not say "
+            "which one is valid: move the other one elsewhere",
+        )
+
+    def _online(self) -> dict[UUID, LogDirectory]:
+        return {
+            directory.meta.directory_id: directory
+            for directory in self.online_directories
+            if directory.meta.directory_id is not None
+        }
+
+    def directory_of(self, topic: str, index: int) -> LogDirectory | None:
+        """Where a partition's log lies; None if it has none here."""
+        return self._directories.get((topic, index))
+
+    def choose_directory(
+        self, topic: str, index: int, partition: PartitionImage
+    ) -> LogDirectory | None:
+        """Where a new log goes: to the directory that the metadata name, else to the emptiest one.
+
+        None when the log may exist elsewhere: an empty one must not take its place.
+        """
+        key = topic, index
+        if key in self.absent and not self.absent.may_create(key, partition):
+            return None
+        wanted = self._wanted.pop(key, None)
+        if wanted in self.online_directories:
+            return wanted
+        assigned = partition.directory_of(self._node_id)
+        named = None if assigned is None else self._online().get(assigned)
+        if named is not None:
+            return named
+        if (names_a_directory(assigned) or assigned == LOST) and not self.absent.is_complete:
+            return None
+        return min(
+            self.online_directories,
+            key=lambda directory: (self.is_cordoned(directory), len(directory.logs)),
+            default=None,
+        )
+
+    def want(self, topic: str, index: int, directory: LogDirectory) -> None:
+        """If a replica of this partition comes to this broker, it goes there."""
+        self._wanted[topic, index] = directory
+
+    def log_moved(self, topic: str, index: int, directory: LogDirectory, delay_ms: int) -> None:
+        """The log is in `directory` now, and the one in the directory before may go. OSError."""
+        former = self._directories[topic, index]
+        self._directories[topic, index] = directory
+        unique = random_uuid(self._random)
+        wall_ms = self._wall_clock.now_ms()
+        former.schedule_delete(topic, index, unique, wall_ms=wall_ms, delay_ms=delay_ms)
+
+    def directory_failed(self, directory: LogDirectory, image: MetadataImage) -> None:
+        """Do without a directory and the logs in it."""
+        self.online_directories.remove(directory)
+        for key in [key for key, found in self._directories.items() if found is directory]:
+            del self._directories[key]
+            self.absent.miss(key, image)
+
+    def open_log(
+        self, directory: LogDirectory, topic: TopicImage, index: int, settings: TopicSettings
+    ) -> PartitionLog:
+        """Open a partition's log, or create it if there is none. CorruptLogError, OSError."""
+        key = (topic.name, index)
+        create = partial(directory.create_log, topic_id=topic.topic_id)
+        log = (directory.open_log if key in self._directories else create)(
+            *key,
+            settings=settings,
+            wall_ms=self._wall_clock.now_ms(),
+            producer_expiration_ms=self.producer_expiration_ms,
+            random=self._random,
+        )
+        self._directories[key] = directory
+        return log
+
+    async def keep_log_starts(self, partitions: Iterable[Partition]) -> None:
+        """Return when no crash brings back records below the present log starts. OSError."""
+        by_directory: dict[LogDirectory, list[tuple[str, int]]] = {}
+        for partition in partitions:
+            directory = self._directories.get((partition.topic, partition.index))
+            if directory is not None:
+                by_directory.setdefault(directory, []).append((partition.topic, partition.index))
+        for directory, keys in by_directory.items():
+            await directory.checkpoints.keep_log_starts(keys)
+
+    def delete_log(self, topic: str, index: int, settings: TopicSettings) -> None:
+        """Take a log out of use; its files go after `file.delete.delay.ms`. OSError.
+
+        In a directory that is offline they stay: the next start finds a stray.
+        """
+        self.absent.forget((topic, index))
+        self._wanted.pop((topic, index), None)
+        directory = self._directories.pop((topic, index), None)
+        if directory is not None:
+            directory.schedule_delete(
+                topic,
+                index,
+                random_uuid(self._random),
+                wall_ms=self._wall_clock.now_ms(),
+                delay_ms=settings.file_delete_delay_ms,
+            )

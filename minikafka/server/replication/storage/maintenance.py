@@ -1,0 +1,190 @@
+"""The periodic work on a broker's replicas: retention, checkpoints, expiry, removal of files.
+
+It runs by the age clock, so that a test that moves that clock by a week sees a week of retention at
+once. An I/O error takes the log directory offline, as everywhere.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable
+
+from minikafka.runtime.clock import AgeClock, WallClock
+from minikafka.runtime.slices import Steps, run_in_slices
+from minikafka.runtime.tasks import Scope, yield_to_loop
+from minikafka.server.log.directory import LogDirectory
+from minikafka.server.log.errors import CorruptLogError
+from minikafka.server.replication.partition import Partition
+from minikafka.server.replication.purgatory import Purgatory
+from minikafka.server.replication.replica_manager import ReplicaManager
+from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.replicas")
+
+# An interval of Kafka that has no setting.
+PURGE_CHECK_MS = 1_000
+PARTITIONS_PER_STEP = 2_000
+SEGMENTS_PER_STEP = 50
+
+
+class Maintenance:
+    """The periodic work on one broker's replicas."""
+
+    def __init__(
+        self,
+        *,
+        settings: BrokerSettings,
+        replicas: ReplicaManager,
+        purgatory: Purgatory,
+        wall_clock: WallClock,
+        age_clock: AgeClock,
+        scope: Scope,
+    ) -> None:
+        self._settings = settings
+        self._replicas = replicas
+        self._purgatory = purgatory
+        self._wall_clock = wall_clock
+        self._age_clock = age_clock
+        self._scope = scope
+        self._is_stopped = False
+
+    def start(self) -> None:
+        """Begin; ends when the age clock or the scope is closed."""
+        settings = self._settings
+        first_ms = settings.log_initial_task_delay_ms
+        self._every(
+            settings.log_retention_check_interval_ms,
+            self.delete_old_segments,
+            "retention",
+            first_ms=first_ms,
+        )
+        self._every(
+            settings.producer_id_expiration_check_interval_ms,
+            self.expire_producers,
+            "expiry of producers",
+        )
+        self._every_async(
+            settings.replica_high_watermark_checkpoint_interval_ms,
+            self._checkpoint_high_watermarks,
+            "checkpoint high watermarks",
+        )
+        self._every_async(
+            settings.log_flush_offset_checkpoint_interval_ms,
+            lambda directory: directory.checkpoints.write_recovery_points(),
+            "checkpoint recovery points",
+            first_ms=first_ms,
+        )
+        self._every_async(
+            settings.log_flush_start_offset_checkpoint_interval_ms,
+            lambda directory: directory.checkpoints.write_log_start_offsets(),
+            "checkpoint log start offsets",
+            first_ms=first_ms,
+        )
+        self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
+
+    def stop(self) -> None:
+        """Give up what is under way: the logs are about to be closed."""
+        self._is_stopped = True
+
+    def delete_old_segments(self) -> Steps[None]:
+        """Retention by time, size and log start offset, partition by partition."""
+        for partition in list(self._replicas):
+            try:
+                yield from self._apply_retention(partition)
+            except OSError as error:
+                self._replicas.storage_failed(partition, error)
+            except CorruptLogError as error:
+                logger.error("retention passes over a corrupt log: %s", error)
+            yield
+
+    def _apply_retention(self, partition: Partition) -> Steps[None]:
+        start_offset = partition.log.segments.base_offsets[0]
+        deleted: Counter[str] = Counter()
+        try:
+            while not partition.retired:
+                counts = partition.log.apply_retention(
+                    self._wall_clock.now_ms(), partition.high_watermark, SEGMENTS_PER_STEP
+                )
+                if counts:
+                    deleted.update(counts)
+                    self._purgatory.changed(partition)
+                if sum(counts.values()) < SEGMENTS_PER_STEP:
+                    return
+                yield
+        finally:
+            if deleted:
+                logger.info(
+                    "%s: offsets %d to %d are deleted, %d segments: %s",
+                    partition.name,
+                    start_offset,
+                    partition.log.segments.base_offsets[0] - 1,
+                    deleted.total(),
+                    "; ".join(deleted),
+                )
+
+    def expire_producers(self) -> Steps[None]:
+        """Forget producers that have not written for `producer.id.expiration.ms`."""
+        wall_ms = self._wall_clock.now_ms()
+        for partition in list(self._replicas):
+            partition.log.producers.expire(wall_ms)
+            yield
+
+    async def _checkpoint_high_watermarks(self, directory: LogDirectory) -> None:
+        keys, step = list(directory.logs), PARTITIONS_PER_STEP
+        offsets = self._replicas.high_watermarks(keys[:step])
+        for at in range(step, len(keys), step):
+            await yield_to_loop()
+            offsets |= self._replicas.high_watermarks(keys[at : at + step])
+        await directory.checkpoints.write_high_watermarks(offsets)
+
+    async def _purge(self, directory: LogDirectory) -> None:
+        await directory.purge(self._wall_clock.now_ms())
+
+    def _every(
+        self,
+        interval_ms: int,
+        work: Callable[[], Steps[None]],
+        name: str,
+        *,
+        first_ms: int | None = None,
+    ) -> None:
+        """Do it again and again, the first time after `first_ms`, else after one interval."""
+
+        def once() -> Steps[None]:
+            try:
+                for _ in work():
+                    yield
+                    if self._is_stopped:
+                        return
+            except Exception as error:
+                logger.error("%s failed", name, exc_info=error)
+            self._age_clock.call_later(interval_ms, run)
+
+        def run() -> None:
+            run_in_slices(once())
+
+        self._age_clock.call_later(interval_ms if first_ms is None else first_ms, run)
+
+    def _every_async(
+        self,
+        interval_ms: int,
+        work: Callable[[LogDirectory], Awaitable[None]],
+        name: str,
+        *,
+        first_ms: int | None = None,
+    ) -> None:
+        async def over_all() -> None:
+            for directory in list(self._replicas.log_manager.online_directories):
+                try:
+                    await work(directory)
+                except OSError as error:
+                    self._replicas.directory_failed(directory, error)
+                except Exception as error:
+                    logger.error("%s: %s failed", directory.path, name, exc_info=error)
+            self._age_clock.call_later(interval_ms, run)
+
+        def run() -> None:
+            self._scope.spawn(over_all(), name)
+
+        self._age_clock.call_later(interval_ms if first_ms is None else first_ms, run)

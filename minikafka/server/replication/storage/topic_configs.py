@@ -1,0 +1,55 @@
+"""The settings of each topic as its logs need them, resolved once for all its partitions."""
+
+from __future__ import annotations
+
+from minikafka.server.metadata.delta import MetadataDelta
+from minikafka.server.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.topic import TopicSettings
+
+
+class TopicConfigs:
+    """Topic configs over dynamic broker configs over the broker's properties file, by topic."""
+
+    def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
+        self._settings = settings
+        self._node_id = settings.node_id
+        self._image = image
+        self._by_topic: dict[str, TopicSettings] = {}
+
+    def of(self, topic: str) -> TopicSettings:
+        """The settings of a topic now; the same object until one of them may have changed."""
+        found = self._by_topic.get(topic)
+        if found is None:
+            image = self._image
+            found = self._by_topic[topic] = TopicSettings.resolve(
+                image.topic_configs(topic),
+                self._settings,
+                image.broker_configs(self._node_id),
+                image.cluster_configs,
+            )
+        return found
+
+    def compacted(self) -> list[tuple[str, int]]:
+        """The partitions of the compacted topics among those whose settings are in use."""
+        topics = self._image.topics
+        return [
+            (name, index)
+            for name, settings in self._by_topic.items()
+            if "compact" in settings.cleanup_policy and name in topics
+            for index in topics[name].partitions
+        ]
+
+    def publish(self, delta: MetadataDelta) -> bool:
+        """Forget the settings that a change of the metadata affects; whether there may be any."""
+        for name in delta.deleted_topics:
+            self._by_topic.pop(name, None)
+        has_changed = False
+        for kind, name in delta.changed_configs:
+            if kind == TOPIC_RESOURCE:
+                self._by_topic.pop(name, None)
+                has_changed = True
+            elif kind == BROKER_RESOURCE and name in ("", str(self._node_id)):
+                self._by_topic.clear()
+                has_changed = True
+        return has_changed

@@ -1,0 +1,119 @@
+"""The first batch of a transaction in a partition waits until its coordinator agrees (KIP-890).
+
+A batch of a transaction that is open in the partition needs no verification. For others the
+coordinator is asked, and `RecordAppender.append` requires its answer.
+"""
+
+from __future__ import annotations
+
+from asyncio import Future
+from typing import TYPE_CHECKING, Final
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.records.batch import (
+    ATTRIBUTES_AT,
+    HEADER_BYTES,
+    MAGIC,
+    MAGIC_AT,
+    TRANSACTIONAL_BIT,
+    read_header,
+)
+from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.runtime.clock import WallClock
+    from minikafka.server.log.producers.verification_state import VerificationState
+    from minikafka.server.replication.replica_manager import ReplicaManager
+    from minikafka.server.replication.requested_partition import RequestedPartition
+    from minikafka.server.replication.transaction_verifier import (
+        TopicPartition,
+        TransactionVerifier,
+    )
+
+_ATTRIBUTES_AT: Final = ATTRIBUTES_AT + 1  # their low byte
+_VERSION_OF_TRANSACTION_ABORTABLE: Final = 11
+_VERSION_OF_ADDING_PARTITIONS: Final = 12
+
+Verified = dict["RequestedPartition", "VerificationState | KafkaError"]
+"""What is known of the batches that begin a transaction in their partition."""
+
+
+class TransactionVerification:
+    """Asks for the transactions of produced batches."""
+
+    __slots__ = ("_replicas", "_wall_clock", "verifier")
+
+    def __init__(
+        self, replicas: ReplicaManager, wall_clock: WallClock, verifier: TransactionVerifier
+    ) -> None:
+        self._replicas = replicas
+        self._wall_clock = wall_clock
+        self.verifier = verifier
+
+    def verify(
+        self,
+        transactional_id: str,
+        batches: Mapping[RequestedPartition, memoryview | None],
+        api_version: int,
+    ) -> Future[Verified]:
+        """Have the coordinator agree to transactions that would begin in their partition (KIP-890).
+
+        The future may be done at once. Raises KafkaError 49 for batches of several producers.
+        """
+        transactional = {
+            requested: read_header(records)
+            for requested, records in batches.items()
+            if records is not None and len(records) >= HEADER_BYTES and is_transactional(records)
+        }
+        producers = {(each.producer_id, each.producer_epoch) for each in transactional.values()}
+        if len(producers) > 1:
+            raise KafkaError(
+                ErrorCode.INVALID_PRODUCER_ID_MAPPING,
+                "Transactional records contained more than one producer ID",
+            )
+        operation = _operation(api_version)
+        verified: Verified = {}
+        unknown: dict[TopicPartition, RequestedPartition] = {}
+        for requested, header in transactional.items():
+            partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
+            if partition is None or not partition.is_leader:
+                continue  # `append` will say so.
+            state = partition.log.producers.begin_verification(
+                header,
+                supports_epoch_bump=operation is TransactionSupportedOperation.ADD_PARTITION,
+                wall_ms=self._wall_clock.now_ms(),
+            )
+            if state is not None:
+                verified[requested] = state
+                unknown[partition.topic, partition.index] = requested
+        result: Future[Verified] = Future()
+        if not unknown:
+            result.set_result(verified)
+            return result
+
+        def received(errors: dict[TopicPartition, KafkaError]) -> None:
+            if not result.done():  # The broker may have stopped.
+                result.set_result(verified | {unknown[key]: error for key, error in errors.items()})
+
+        ((producer_id, producer_epoch),) = producers
+        self.verifier.add_or_verify(
+            transactional_id, producer_id, producer_epoch, unknown, operation, received
+        )
+        return result
+
+
+def is_transactional(records: memoryview | None) -> bool:
+    """Whether a batch that nobody has checked yet says that it is part of a transaction."""
+    if not records or len(records) <= _ATTRIBUTES_AT:
+        return False
+    return records[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT != 0 and records[MAGIC_AT] == MAGIC
+
+
+def _operation(api_version: int) -> TransactionSupportedOperation:
+    if api_version >= _VERSION_OF_ADDING_PARTITIONS:
+        return TransactionSupportedOperation.ADD_PARTITION
+    if api_version >= _VERSION_OF_TRANSACTION_ABORTABLE:
+        return TransactionSupportedOperation.GENERIC_ERROR_SUPPORTED
+    return TransactionSupportedOperation.DEFAULT_ERROR

@@ -1,0 +1,76 @@
+"""Opens a node's connections to other nodes (Kafka: ChannelBuilders.clientChannelBuilder)."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from minikafka.channel.channel import Channel
+from minikafka.channel.connector import NODE_SOFTWARE, connect
+from minikafka.channel.errors import ChannelError, ConnectFailed
+from minikafka.channel.sasl_channel import SaslChannel
+from minikafka.server.security.errors import tls_reason
+
+if TYPE_CHECKING:
+    from minikafka.server.security.sasl.node_login import NodeLogin
+    from minikafka.server.security.tls.factory import SslFactory
+
+logger = logging.getLogger("minikafka.security")
+
+C = TypeVar("C", bound=Channel)
+
+
+class ChannelBuilder:
+    """Every channel from this node to one listener of the others is opened here: those of replica
+    fetchers and transaction coordinators, of the quorum, and to the active controller.
+    """
+
+    def __init__(self, login: NodeLogin | None = None, tls: SslFactory | None = None) -> None:
+        self._login = login
+        self._tls = tls
+        self._tls_failures: dict[tuple[str, int], str] = {}
+
+    async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
+        """Connect, agree on versions and log in, each within `timeout_s`. Raises ConnectFailed."""
+        if self._login is None:
+            return await self._connect(Channel, (host, port), client_id, timeout_s)
+        channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s)
+        with ExitStack() as on_failure:
+            on_failure.callback(channel.close, "not logged in")
+            try:
+                async with asyncio.timeout(timeout_s):
+                    await self._login.log_in(channel, timeout_s)
+            except TimeoutError:
+                raise ConnectFailed(f"{host}:{port}: no login in {timeout_s:g} s") from None
+            except ChannelError as error:
+                raise ConnectFailed(f"{host}:{port}: {error}") from error
+            on_failure.pop_all()
+        return channel
+
+    async def _connect(
+        self, kind: type[C], address: tuple[str, int], client_id: str, timeout_s: float
+    ) -> C:
+        new_channel = partial(kind, address, client_id)
+        context = None if self._tls is None else self._tls.contexts.client
+        try:
+            channel = await connect(new_channel, address, timeout_s, NODE_SOFTWARE, context)
+        except ConnectFailed as error:
+            self._report_tls_failure(address, error)
+            raise
+        self._tls_failures.pop(address, None)
+        return channel
+
+    def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
+        """Callers take a failure for a node that is down, and try again in silence."""
+        while not isinstance(error, ssl.SSLError):
+            if error.__cause__ is None:
+                return
+            error = error.__cause__
+        reason = tls_reason(error)
+        if self._tls_failures.get(address) != reason:
+            self._tls_failures[address] = reason
+            logger.error("the TLS handshake with %s:%d has failed: %s", *address, reason)

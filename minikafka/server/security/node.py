@@ -1,0 +1,147 @@
+"""The security of one node, put together from its settings."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from minikafka.server.security.channel_builder import ChannelBuilder
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.listener import ListenerSecurity
+from minikafka.server.settings.derived import security_protocols
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.metadata.image import MetadataImage
+    from minikafka.server.security.sasl.node import NodeSasl
+    from minikafka.server.security.tls.factory import SslFactory
+    from minikafka.server.settings.broker import BrokerSettings
+    from minikafka.server.settings.keys.listeners import Listener
+
+logger = logging.getLogger("minikafka.security")
+
+
+class NodeSecurity:
+    """Owns the security of each listener, and of the connections that this node opens.
+
+    `to_brokers` connects to the listener between brokers, `to_controllers` to the first of
+    `controller.listener.names`; each uses the settings of that listener, as in Kafka. The node
+    sets `is_starting` while it catches up with the settings that were altered before its start.
+    """
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        wall_clock: WallClock | None = None,
+        scope: Scope | None = None,
+    ) -> None:
+        """Only SASL needs the clock, and the scope for its tasks. Raises SecurityConfigError."""
+        self.is_starting = False
+        self._settings = settings
+        self._wall_clock = wall_clock
+        self._scope = scope
+        self._image: MetadataImage | None = None
+        self._sasl: NodeSasl | None = None
+        self._tls: dict[tuple[str, str], SslFactory] = {}
+        self._listeners: dict[tuple[str, str], ListenerSecurity] = {}
+        for listener in settings.listeners:
+            self.of_listener(listener)
+        self.to_controllers = self._channel_builder(settings.controller_listener_names[0])
+        self.to_brokers = self.to_controllers  # a mere controller sends brokers nothing
+        if settings.is_broker:
+            self.to_brokers = self._channel_builder(settings.inter_broker_listener_name)
+
+    def of_listener(self, listener: Listener) -> ListenerSecurity:
+        """Also of one that is added while the node runs. Raises SecurityConfigError."""
+        key = listener.name, listener.security_protocol
+        if key not in self._listeners:
+            self._listeners[key] = self._listener_security(*key)
+        return self._listeners[key]
+
+    def follows(self, security: ListenerSecurity) -> bool:
+        """Whether changes still reach it: not once its listener has been out of the settings."""
+        return any(each is security for each in self._listeners.values())
+
+    async def start(self, image: MetadataImage) -> None:
+        """Before anybody is let in; `image` is the node's. Raises SecurityConfigError."""
+        self._image = image
+        if self._sasl is not None:
+            self._sasl.credentials.image = image
+            await self._sasl.keys_loaded()
+
+    def validate(self, settings: BrokerSettings, altered_keys: Collection[str] = ()) -> None:
+        """SecurityConfigError if `reconfigure` could not follow these settings.
+
+        `altered_keys` are set by the change, be it to the values that they have.
+        """
+        present = {each.name: each.security_protocol for each in self._settings.listeners}
+        for name, _, _, protocol in settings.listeners:
+            if present.get(name, protocol) != protocol:
+                raise SecurityConfigError(
+                    f"Security protocol cannot be updated for existing listener {name}"
+                )
+            if protocol.endswith("SSL") and (name, protocol) not in self._tls:
+                _new_ssl_factory(settings, name, protocol)
+        for key in self._tls.keys() & _in_use(settings):
+            self._tls[key].validate(settings, altered_keys)
+        if any(each.security_protocol.startswith("SASL") for each in settings.listeners):
+            self._node_sasl().validate(settings)
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """The settings in effect; connections that are open keep what they have."""
+        self._settings = settings
+        for key in self._listeners.keys() - _in_use(settings):
+            del self._listeners[key]  # one that comes back under its name begins anew
+            self._tls.pop(key, None)
+        altered = () if self._image is None else self._image.broker_configs(settings.node_id)
+        for factory in self._tls.values():
+            factory.reconfigure(settings, altered, is_starting=self.is_starting)
+        try:
+            if self._sasl is not None:
+                self._sasl.reconfigure(settings)
+        except SecurityConfigError as error:
+            logger.error("logins stay as they were: %s", error)
+
+    def _node_sasl(self) -> NodeSasl:
+        if self._sasl is None:
+            from minikafka.server.security.sasl.node import NodeSasl
+
+            assert self._wall_clock is not None, "a node with SASL has a clock"
+            assert self._scope is not None, "a node with SASL has a scope"
+            self._sasl = NodeSasl(self._settings, self._wall_clock, self._scope)
+            if self._image is not None:
+                self._sasl.credentials.image = self._image
+        return self._sasl
+
+    def _ssl_factory(self, name: str, protocol: str) -> SslFactory | None:
+        """One for a listener and for the connections to its likes: both are renewed together."""
+        if protocol.endswith("SSL") and (name, protocol) not in self._tls:
+            self._tls[name, protocol] = _new_ssl_factory(self._settings, name, protocol)
+        return self._tls.get((name, protocol))
+
+    def _listener_security(self, name: str, protocol: str) -> ListenerSecurity:
+        tls = self._ssl_factory(name, protocol)
+        if tls is not None and not tls.contexts.stores.keys:
+            logger.warning("the listener %s has no key store: no handshake will succeed", name)
+        sasl = self._node_sasl().of_listener(self._settings, name) if "SASL" in protocol else None
+        return ListenerSecurity(protocol, sasl, tls)
+
+    def _channel_builder(self, name: str) -> ChannelBuilder:
+        protocol = security_protocols(self._settings)[name]
+        login = self._node_sasl().login(self._settings, name) if "SASL" in protocol else None
+        return ChannelBuilder(login, self._ssl_factory(name, protocol))
+
+
+def _new_ssl_factory(settings: BrokerSettings, name: str, protocol: str) -> SslFactory:
+    from minikafka.server.security.tls.factory import SslFactory
+
+    return SslFactory(settings, name, protocol)
+
+
+def _in_use(settings: BrokerSettings) -> set[tuple[str, str]]:
+    """(name, protocol) of the node's listeners, and of the controllers' that it connects to."""
+    names = {*(each.name for each in settings.listeners), *settings.controller_listener_names}
+    return {found for found in security_protocols(settings).items() if found[0] in names}

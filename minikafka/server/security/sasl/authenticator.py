@@ -1,0 +1,210 @@
+"""From a connection's first frame to the end of its session (Kafka: SaslServerAuthenticator).
+
+    [ApiVersions] → SaslHandshake → SaslAuthenticate … → session [→ SaslHandshake → … (KIP-368)]
+
+After version 0 of the handshake the messages of the mechanism are frames by themselves, without a
+header. A connection has one attempt: whatever is out of order or wrong ends it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from enum import Enum, auto
+from math import inf
+from typing import Final, NamedTuple
+
+from minikafka.protocol.apis import ApiKey, response_header_version, valid_versions
+from minikafka.protocol.codec import decode, encode
+from minikafka.protocol.errors import ErrorCode, MalformedMessage
+from minikafka.protocol.framing import response_header, split_request
+from minikafka.protocol.headers import RequestHeader
+from minikafka.protocol.messages.api_versions import ApiVersionsResponse
+from minikafka.protocol.messages.sasl_authenticate import (
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+)
+from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from minikafka.protocol.primitives import uvarint
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.protocol.types import Message
+from minikafka.server.security.sasl.mechanism import Authenticated, LoginRefused, SaslServer
+
+_REAUTHENTICATION_INTERVAL_MS: Final = 1000
+_API_VERSIONS_MAX: Final = 4
+"""A client asks again only when it has tried a version that is not known here."""
+_SMALL_BYTES: Final = 4096
+"""For a header, and for a body apart from its token: tagged fields take time to skip."""
+_FLEXIBLE_AUTHENTICATE: Final = 2
+_HANDSHAKE_KEY: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)
+
+
+class Mechanism(NamedTuple):
+    """A mechanism as a listener offers it. `max_session_ms` is 0 where sessions do not end."""
+
+    new_server: Callable[[], SaslServer]
+    max_session_ms: int = 0
+
+
+class Reply(NamedTuple):
+    """What to answer, if anything. With a `refusal`, which says why, the connection then ends."""
+
+    frame: bytes | None
+    refusal: str | None = None
+
+
+class _State(Enum):
+    HANDSHAKE = auto()
+    AUTHENTICATE = auto()
+    BARE_TOKENS = auto()
+    SESSION = auto()
+    REFUSED = auto()
+
+
+class SaslAuthenticator:
+    """The state of one connection. `principal` is None until its first login.
+
+    `mechanisms` is asked at each handshake, for settings change. `now_ms` is the loop's time.
+    """
+
+    def __init__(self, mechanisms: Callable[[], Mapping[str, Mechanism]]) -> None:
+        self.principal: KafkaPrincipal | None = None
+        self.session_end_ms: float = inf
+        self._mechanisms = mechanisms
+        self._state = _State.HANDSHAKE
+        self._api_versions_left = _API_VERSIONS_MAX
+        self._mechanism = ""
+        self._max_session_ms = 0
+        self._server: SaslServer | None = None
+        self._reauthenticated_ms: float = -inf
+
+    @property
+    def has_session(self) -> bool:
+        """Whether a login is complete and no other has begun; the session may have expired."""
+        return self._state is _State.SESSION
+
+    def admits(self, frame: memoryview, now_ms: int) -> bool:
+        """Whether this is a request within a session; any other frame is for `receive`."""
+        return (
+            self._state is _State.SESSION
+            and now_ms < self.session_end_ms
+            and not (bytes(frame[:2]) == _HANDSHAKE_KEY and self._may_reauthenticate(now_ms))
+        )
+
+    def receive(self, frame: memoryview, now_ms: int, wall_ms: int) -> Reply | None:
+        """Take the next step. None: it is ApiVersions, to be answered as on any listener.
+
+        Raises ProtocolError for what cannot be read.
+        """
+        if self._state is _State.REFUSED:
+            return Reply(None, f"it wants to log in again, and not by {self._mechanism}")
+        if self._state is _State.BARE_TOKENS:
+            try:
+                return Reply(self._evaluate(bytes(frame), now_ms, wall_ms))
+            except LoginRefused as error:
+                return self._refuse(None, f"{self._mechanism} with {error}")
+        header, start = split_request(frame[:_SMALL_BYTES])
+        key, body = header.request_api_key, frame[start:]
+        if self._state is _State.SESSION:
+            if key != ApiKey.SASL_HANDSHAKE or not self._may_reauthenticate(now_ms):
+                return self._refuse(None, f"the session of {self.principal} has expired")
+            self._reauthenticated_ms = now_ms
+        elif self._state is _State.AUTHENTICATE:
+            if key != ApiKey.SASL_AUTHENTICATE:
+                return self._out_of_order(header)
+            return self._authenticate(header, body, now_ms, wall_ms)
+        if key == ApiKey.SASL_HANDSHAKE:
+            return self._handshake(header, body)
+        if key != ApiKey.API_VERSIONS or not self._api_versions_left or len(body) > _SMALL_BYTES:
+            return self._refuse(None, f"{ApiKey(key).name} before a login: this listener uses SASL")
+        self._api_versions_left = 0 if _is_known_version(header) else self._api_versions_left - 1
+        return None
+
+    def _may_reauthenticate(self, now_ms: int) -> bool:
+        return now_ms - self._reauthenticated_ms >= _REAUTHENTICATION_INTERVAL_MS
+
+    def _handshake(self, header: RequestHeader, body: memoryview) -> Reply:
+        version, offered = header.request_api_version, self._mechanisms()
+        name = decode(SaslHandshakeRequest, version, body)[0].mechanism
+        response = SaslHandshakeResponse(mechanisms=list(offered))
+        if name not in offered:
+            response.error_code = ErrorCode.UNSUPPORTED_SASL_MECHANISM
+            reason = f"the mechanism {name[:20]!r} is not enabled"
+            return self._refuse(_encoded(header, response), reason)
+        if self.principal is not None and name != self._mechanism:
+            self._state = _State.REFUSED  # at its next frame, as in Kafka
+        else:
+            self._state = _State.AUTHENTICATE if version else _State.BARE_TOKENS
+            self._mechanism, self._max_session_ms = name, offered[name].max_session_ms
+            self._server = offered[name].new_server()
+        return Reply(_encoded(header, response))
+
+    def _authenticate(
+        self, header: RequestHeader, body: memoryview, now_ms: int, wall_ms: int
+    ) -> Reply:
+        token = _token_of(body, header.request_api_version)
+        response = SaslAuthenticateResponse()
+        try:
+            response.auth_bytes = self._evaluate(token, now_ms, wall_ms)
+        except LoginRefused as error:
+            during = "authentication" if self.principal is None else "re-authentication"
+            response.error_code = ErrorCode.SASL_AUTHENTICATION_FAILED
+            response.error_message = error.told or (
+                f"Authentication failed during {during} due to invalid credentials with SASL "
+                f"mechanism {self._mechanism}"
+            )
+            return self._refuse(_encoded(header, response), f"{self._mechanism} with {error}")
+        if self.has_session and self.session_end_ms != inf:
+            response.session_lifetime_ms = int(self.session_end_ms - now_ms)
+        return Reply(_encoded(header, response))
+
+    def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
+        """The mechanism's reply; a session begins if it is the last. Raises LoginRefused."""
+        assert self._server is not None, "the handshake has chosen a mechanism"
+        outcome = self._server.evaluate(token, wall_ms)
+        if not isinstance(outcome, Authenticated):
+            return outcome
+        before, now = self.principal, outcome.principal
+        if before is not None and before.name != now.name:
+            raise LoginRefused(
+                f"the credentials of {now} in a session of {before}",
+                "Cannot change principals during re-authentication from "
+                f"{before.type}.{before.name[:255]}: {now.type}.{now.name[:255]}",
+            )
+        lifetime_ms = self._max_session_ms if self._max_session_ms > 0 else inf
+        if outcome.expires_wall_ms is not None:
+            lifetime_ms = min(lifetime_ms, max(outcome.expires_wall_ms - wall_ms, 0))
+        self.principal, self.session_end_ms = now, now_ms + lifetime_ms
+        self._state, self._server = _State.SESSION, None
+        return outcome.reply
+
+    def _out_of_order(self, header: RequestHeader) -> Reply:
+        key, code = ApiKey(header.request_api_key), ErrorCode.ILLEGAL_SASL_STATE
+        frame = None
+        if key is ApiKey.API_VERSIONS and _is_known_version(header):
+            frame = _encoded(header, ApiVersionsResponse(error_code=code))
+        elif key is ApiKey.SASL_HANDSHAKE and _is_known_version(header):
+            frame = _encoded(header, SaslHandshakeResponse(error_code=code))
+        return self._refuse(frame, f"{key.name} in the middle of a login")
+
+    def _refuse(self, frame: bytes | None, reason: str) -> Reply:
+        self._state, self._server = _State.REFUSED, None
+        return Reply(frame, reason)
+
+
+def _is_known_version(header: RequestHeader) -> bool:
+    lowest, highest = valid_versions(header.request_api_key)
+    return lowest <= header.request_api_version <= highest
+
+
+def _token_of(body: memoryview, version: int) -> bytes:
+    """That of a SaslAuthenticate request. Raises ProtocolError."""
+    may_have_many_tags = version >= _FLEXIBLE_AUTHENTICATE and len(body) > _SMALL_BYTES
+    if may_have_many_tags and len(body) - uvarint(body, 1, body[0])[0] > _SMALL_BYTES:
+        raise MalformedMessage("SaslAuthenticate with much beside its token")
+    return bytes(decode(SaslAuthenticateRequest, version, body)[0].auth_bytes)
+
+
+def _encoded(request: RequestHeader, response: Message) -> bytes:
+    key, version = request.request_api_key, request.request_api_version
+    header = response_header(request.correlation_id, response_header_version(key, version))
+    return header + encode(response, version)

@@ -1,0 +1,114 @@
+"""Where the settings and the JAAS entries of one listener's mechanism are found, as in Kafka."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.sasl.jaas import JaasEntry, JaasError, read_entry, read_sections
+from minikafka.server.settings.keys.sasl import JAVA_PACKAGE
+from minikafka.server.settings.text_file import TextFileError, decode_text
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.server.settings.broker import BrokerSettings
+
+_LOGIN_MODULES: Final = {
+    "PLAIN": JAVA_PACKAGE + "plain.PlainLoginModule",
+    **dict.fromkeys(SCRAM_BY_NAME, JAVA_PACKAGE + "scram.ScramLoginModule"),
+    "OAUTHBEARER": JAVA_PACKAGE + "oauthbearer.OAuthBearerLoginModule",
+}
+_JAAS_FILE: Final = "java.security.auth.login.config"
+_SECTION: Final = "KafkaServer"
+
+
+class JaasFile:
+    """The file that `KAFKA_OPTS` names. It is read once, when a listener first needs it."""
+
+    def __init__(self, system_properties: Mapping[str, str]) -> None:
+        self._system_properties = system_properties
+        # Java takes a URL too, and with a second = ignores all other configurations.
+        given = system_properties.get(_JAAS_FILE, "")
+        self.path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
+        self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
+
+    def section(self, name: str) -> list[JaasEntry]:
+        """Empty if there is none. Raises SecurityConfigError."""
+        if self._sections is None:
+            try:
+                with open(self.path, "rb") as file:  # noqa: PTH123  # pathlib costs 4 ms of a start
+                    text = decode_text(file.read())
+                self._sections = read_sections(text, self._system_properties)
+            except (OSError, TextFileError, JaasError) as error:
+                reason = error.strerror if isinstance(error, OSError) else error
+                raise SecurityConfigError(f"the JAAS file {self.path}: {reason}") from None
+        return self._sections.get(name, [])
+
+
+class MechanismConfig:
+    """One mechanism on one listener. `options` are those of its login module in the JAAS entries,
+    `entries` all of these: a section of the file may serve several mechanisms.
+    """
+
+    def __init__(
+        self, settings: BrokerSettings, listener: str, mechanism: str, jaas_file: JaasFile
+    ) -> None:
+        """SecurityConfigError: the mechanism or a login module is unknown, or JAAS is missing."""
+        self.listener = listener
+        self.mechanism = mechanism
+        self.prefix = f"listener.name.{listener.lower()}.{mechanism.lower()}."
+        self._settings = settings
+        self.entries = self._find_entries(jaas_file)
+        for entry in self.entries:
+            if entry.module not in _LOGIN_MODULES.values():
+                raise self.error(
+                    f"the JAAS login module {entry.module} is not known here; Java classes cannot "
+                    f"be loaded, and built in is {_LOGIN_MODULES[mechanism]}"
+                )
+        own = [entry for entry in self.entries if entry.module == _LOGIN_MODULES[mechanism]]
+        self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
+
+    def value(self, key: str) -> Any:
+        """With the mechanism's prefix, else with the listener's, else that of the key itself."""
+        text = self._settings.originals.get(self.prefix + key)
+        if text is None:
+            return self._settings.of_listener(self.listener, key)
+        return self._settings.declarations[key].parse(text)
+
+    def own_text(self, key: str) -> str | None:
+        """For the keys that Kafka reads with the mechanism's prefix only."""
+        return self._settings.originals.get(self.prefix + key, "").strip() or None
+
+    def error(self, reason: str) -> SecurityConfigError:
+        """One that names listener and mechanism."""
+        return SecurityConfigError(f"{self.mechanism} on the listener {self.listener}: {reason}")
+
+    def _find_entries(self, jaas_file: JaasFile) -> list[JaasEntry]:
+        key = "sasl.jaas.config"
+        if (text := self.own_text(key)) is not None:
+            try:
+                return [read_entry(text)]
+            except JaasError as error:
+                raise SecurityConfigError(f"{self.prefix}{key}: {error}") from None
+        own_section = f"{self.listener.lower()}.{_SECTION}"
+        entries = jaas_file.section(own_section) or jaas_file.section(_SECTION)
+        if not entries:
+            place = jaas_file.path or f"a file that KAFKA_OPTS names by -D{_JAAS_FILE}=FILE"
+            raise self.error(
+                f"no JAAS entry. Set {self.prefix}{key}, or have a section {_SECTION} or "
+                f"{own_section} in {place}"
+            )
+        return entries
+
+
+def require_supported(key: str, listener: str, mechanism: str) -> None:
+    """SecurityConfigError unless the `mechanism` that `key` names is built in."""
+    if mechanism in _LOGIN_MODULES:
+        return
+    what = "GSSAPI (Kerberos), which is the default," if mechanism == "GSSAPI" else mechanism
+    raise SecurityConfigError(
+        f"{key} for the listener {listener}: {what} is not supported. "
+        f"Choose among {', '.join(_LOGIN_MODULES)}"
+    )

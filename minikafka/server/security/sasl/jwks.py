@@ -1,0 +1,113 @@
+"""Keeps the public keys of an OAuth provider up to date (KIP-768). Needs the extra `security`.
+
+A login never waits for the provider: it is judged by the keys that are known. While the provider is
+down, the last ones hold.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.sasl.provider import Endpoint
+from minikafka.server.security.sasl.signed_tokens import JwtValidator, VerificationKey, read_key_set
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from minikafka.server.security.sasl.configuration import MechanismConfig
+
+logger = logging.getLogger("minikafka.security")
+
+_MIN_INTERVAL_S: Final = 1.0
+"""Between two fetches, however many tokens name keys that are unknown."""
+_AFTER_FAILURE_S: Final = 60.0
+
+
+class ProviderKeys:
+    """The keys at one listener's `sasl.oauthbearer.jwks.endpoint.url`; none before `run`.
+
+    They are fetched at intervals and when a token names an unknown one. A file is read again at
+    the first login after it has changed.
+    """
+
+    def __init__(self, config: MechanismConfig) -> None:
+        """Raises SecurityConfigError."""
+        self._endpoint = Endpoint(config, "sasl.oauthbearer.jwks.endpoint.url")
+        self._refresh_s, self._backoff_s, self._patience_s = (
+            config.value(key) / 1000
+            for key in (
+                "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+                "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
+                "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+            )
+        )
+        self._keys: list[VerificationKey] = []
+        self._file_version: tuple[int, ...] = ()
+        self._failure: str | None = None
+        self._was_tried = asyncio.Event()
+        self._is_wanted = asyncio.Event()
+
+    def validator(self, config: MechanismConfig) -> JwtValidator:
+        """What checks tokens against these keys."""
+        return JwtValidator(
+            self,
+            audiences=config.value("sasl.oauthbearer.expected.audience"),
+            issuer=config.value("sasl.oauthbearer.expected.issuer"),
+            name_claim=config.value("sasl.oauthbearer.sub.claim.name"),
+            skew_ms=config.value("sasl.oauthbearer.clock.skew.seconds") * 1000,
+        )
+
+    def current(self) -> list[VerificationKey]:
+        """As `KeySource.current`."""
+        if self._endpoint.path is not None:
+            self._follow_file(self._endpoint.path)
+        return self._keys
+
+    def key_is_missing(self) -> None:
+        """As `KeySource.key_is_missing`."""
+        self._is_wanted.set()
+
+    async def loaded(self) -> None:
+        """Wait for the first attempt of `run`. SecurityConfigError if it has failed."""
+        await self._was_tried.wait()
+        if self._failure is not None:
+            raise SecurityConfigError(self._failure)
+
+    async def run(self) -> None:
+        """Fetch the keys, again and again, until the task is cancelled."""
+        while True:
+            try:
+                ask = self._endpoint.ask({}, backoff_s=self._backoff_s, patience_s=self._patience_s)
+                self._take(await ask)
+            except (OSError, ValueError) as error:
+                self._failed(error)
+            self._was_tried.set()
+            await asyncio.sleep(_MIN_INTERVAL_S)
+            wait_s = min(self._refresh_s, _AFTER_FAILURE_S) if self._failure else self._refresh_s
+            with suppress(TimeoutError):
+                async with asyncio.timeout(wait_s - _MIN_INTERVAL_S):
+                    await self._is_wanted.wait()
+            self._is_wanted.clear()
+
+    def _follow_file(self, path: Path) -> None:
+        try:
+            status = path.stat()
+            version = status.st_ino, status.st_mtime_ns, status.st_size
+            if version != self._file_version:
+                self._file_version = version
+                self._take(path.read_bytes())
+        except (OSError, ValueError) as error:
+            self._failed(error)
+
+    def _take(self, document: bytes) -> None:
+        self._keys, self._failure = read_key_set(document), None
+
+    def _failed(self, error: Exception) -> None:
+        failure = f"the JWKS at {self._endpoint.shown} cannot be read: {error}"
+        if failure != self._failure:
+            logger.warning("%s; keys known from before: %d", failure, len(self._keys))
+        self._failure = failure

@@ -1,0 +1,93 @@
+"""The logins that one listener takes (Kafka: SaslChannelBuilder, as a server)."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.runtime.entropy import new_nonce
+from minikafka.server.security.sasl.authenticator import Mechanism, SaslAuthenticator
+from minikafka.server.security.sasl.oauthbearer import OAuthBearerServer
+from minikafka.server.security.sasl.plain import PlainServer
+from minikafka.server.security.sasl.scram import ScramCredentials, ScramServer
+from minikafka.server.security.sasl.unsecured_tokens import UnsecuredValidator
+from minikafka.server.settings.keys.sasl import JWT_VALIDATOR
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from minikafka.runtime.clock import WallClock
+    from minikafka.server.security.sasl.configuration import MechanismConfig
+    from minikafka.server.security.sasl.mechanism import SaslServer
+    from minikafka.server.security.sasl.oauthbearer import Validator
+
+
+class SaslListener:
+    """What the connections of a listener share. New `mechanisms` count from the next handshake."""
+
+    def __init__(
+        self,
+        mechanisms: Mapping[str, Mechanism],
+        *,
+        max_receive_bytes: int,
+        failure_delay_ms: int,
+        wall_clock: WallClock,
+    ) -> None:
+        self.mechanisms = mechanisms
+        self.max_receive_bytes = max_receive_bytes
+        self.failure_delay_ms = failure_delay_ms
+        self.wall_clock = wall_clock
+
+    def new_authenticator(self) -> SaslAuthenticator:
+        """For one connection."""
+        return SaslAuthenticator(lambda: self.mechanisms)
+
+
+def offer(
+    config: MechanismConfig,
+    credentials: ScramCredentials,
+    jwt_validator: Callable[[MechanismConfig], Validator],
+) -> Mechanism:
+    """The mechanism as it is configured. Raises SecurityConfigError."""
+    handler = config.own_text("sasl.server.callback.handler.class")
+    if handler is not None and f".{config.mechanism.lower()}." not in handler:
+        raise config.error(f"{handler} is the callback handler of another mechanism")
+    new_server: Callable[[], SaslServer]
+    if config.mechanism == "PLAIN":
+        new_server = _plain(config.options)
+    elif config.mechanism == "OAUTHBEARER":
+        validator = jwt_validator(config) if handler == JWT_VALIDATOR else _unsecured(config)
+        new_server = partial(OAuthBearerServer, validator)
+    else:
+        new_server = partial(_scram, config.mechanism, credentials)
+    return Mechanism(new_server, config.value("connections.max.reauth.ms"))
+
+
+def takes_unsigned_tokens(config: MechanismConfig) -> bool:
+    """Whether anybody can log in by this mechanism, as anybody."""
+    handler = config.own_text("sasl.server.callback.handler.class")
+    return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
+
+
+def _plain(options: Mapping[str, str]) -> Callable[[], SaslServer]:
+    passwords = {k.removeprefix("user_"): v for k, v in options.items() if k.startswith("user_")}
+    server = PlainServer(passwords)
+    return lambda: server
+
+
+def _scram(mechanism: str, credentials: ScramCredentials) -> SaslServer:
+    return ScramServer(SCRAM_BY_NAME[mechanism], credentials, new_nonce())
+
+
+def _unsecured(config: MechanismConfig) -> Validator:
+    key = "sasl.server.callback.handler.class"
+    if config.value("sasl.oauthbearer.jwks.endpoint.url") or config.value(key) == JWT_VALIDATOR:
+        raise config.error(
+            "a JWKS address or a validator is set, yet unsigned tokens would be taken. "
+            f"Set {config.prefix}{key}={JWT_VALIDATOR}"
+        )
+    try:
+        return UnsecuredValidator(config.options)
+    except ValueError:
+        raise config.error("unsecuredValidatorAllowableClockSkewMs is no number") from None

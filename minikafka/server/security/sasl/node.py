@@ -1,0 +1,141 @@
+"""The SASL of one node: of its listeners, and of its connections to other nodes."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Final
+
+from minikafka.extras import install_hint
+from minikafka.protocol.scram import SCRAM_BY_NAME
+from minikafka.runtime.entropy import new_nonce
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.sasl.configuration import (
+    JaasFile,
+    MechanismConfig,
+    require_supported,
+)
+from minikafka.server.security.sasl.listener import SaslListener, offer, takes_unsigned_tokens
+from minikafka.server.security.sasl.node_login import NewExchange, NodeLogin, own_exchanges
+from minikafka.server.security.sasl.scram import ScramCredentials
+
+if TYPE_CHECKING:
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.security.sasl.authenticator import Mechanism
+    from minikafka.server.security.sasl.jwks import ProviderKeys
+    from minikafka.server.security.sasl.oauthbearer import Validator
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.security")
+
+_ENABLED: Final = "sasl.enabled.mechanisms"
+_TO_BROKERS: Final = "sasl.mechanism.inter.broker.protocol"
+_TO_CONTROLLERS: Final = "sasl.mechanism.controller.protocol"
+
+
+class NodeSasl:
+    """Owns the JAAS file, the credentials of SCRAM, and the tasks that ask OAuth providers.
+
+    Every method that takes settings raises SecurityConfigError if they cannot be followed.
+    """
+
+    def __init__(self, settings: BrokerSettings, wall_clock: WallClock, scope: Scope) -> None:
+        self._wall_clock = wall_clock
+        self._scope = scope
+        self._jaas_file = JaasFile(settings.system_properties)
+        self.credentials = ScramCredentials(settings.delegation_token_secret_key, new_nonce)
+        self._listeners: dict[str, SaslListener] = {}
+        self._logins: dict[str, NodeLogin] = {}
+        self._provider_keys: dict[str, ProviderKeys] = {}
+
+    def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
+        """The logins that this listener takes."""
+        listener = self._listeners[name] = SaslListener(
+            self._offered(settings, name),
+            max_receive_bytes=settings.of_listener(name, "sasl.server.max.receive.size"),
+            failure_delay_ms=settings.connection_failed_authentication_delay_ms,
+            wall_clock=self._wall_clock,
+        )
+        self._warn_of_unsigned_tokens(settings, name)
+        return listener
+
+    def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
+        """How this node logs in at that listener of other nodes."""
+        login = self._logins[name] = NodeLogin(*self._own_login(settings, name), self._scope)
+        is_quorum = settings.is_controller and name in settings.controller_listener_names
+        if is_quorum and login.mechanism in SCRAM_BY_NAME:
+            logger.warning(
+                "%s=%s: several controllers cannot form a quorum by SCRAM, whose passwords are in "
+                "the metadata that they have yet to agree on",
+                _TO_CONTROLLERS,
+                login.mechanism,
+            )
+        return login
+
+    async def keys_loaded(self) -> None:
+        """Wait for the keys of OAuth providers. SecurityConfigError if one does not give them."""
+        for keys in list(self._provider_keys.values()):
+            await keys.loaded()
+
+    def validate(self, settings: BrokerSettings) -> None:
+        """Try out settings that are to take effect."""
+        self._changes(settings)
+
+    def reconfigure(self, settings: BrokerSettings) -> None:
+        """Other mechanisms and JAAS entries from the next login on; all of them, or none."""
+        offered, logins = self._changes(settings)
+        for name in offered.keys() & self._listeners.keys():
+            if "OAUTHBEARER" not in self._listeners[name].mechanisms:
+                self._warn_of_unsigned_tokens(settings, name)
+            self._listeners[name].mechanisms = offered[name]
+        for name, (mechanism, new_exchange) in logins.items():
+            self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
+
+    def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
+        if any(map(takes_unsigned_tokens, self._configs(settings, name))):
+            logger.warning("the listener %s takes unsigned tokens: anybody can be anybody", name)
+
+    def _changes(
+        self, settings: BrokerSettings
+    ) -> tuple[dict[str, dict[str, Mechanism]], dict[str, tuple[str, NewExchange]]]:
+        names = [each.name for each in settings.listeners if "SASL" in each.security_protocol]
+        offered = {name: self._offered(settings, name) for name in names}
+        return offered, {name: self._own_login(settings, name) for name in self._logins}
+
+    def _configs(self, settings: BrokerSettings, name: str) -> list[MechanismConfig]:
+        enabled = settings.of_listener(name, _ENABLED)
+        if not enabled:
+            raise SecurityConfigError(f"{_ENABLED} for the listener {name} names no mechanism")
+        for mechanism in enabled:
+            require_supported(_ENABLED, name, mechanism)
+        return [MechanismConfig(settings, name, each, self._jaas_file) for each in enabled]
+
+    def _offered(self, settings: BrokerSettings, name: str) -> dict[str, Mechanism]:
+        return {
+            config.mechanism: offer(config, self.credentials, self._jwt_validator)
+            for config in self._configs(settings, name)
+        }
+
+    def _own_login(self, settings: BrokerSettings, name: str) -> tuple[str, NewExchange]:
+        key = _TO_CONTROLLERS if name in settings.controller_listener_names else _TO_BROKERS
+        mechanism = settings.value(key)
+        require_supported(key, name, mechanism)
+        if key == _TO_BROKERS and mechanism not in settings.of_listener(name, _ENABLED):
+            raise SecurityConfigError(
+                f"{key} must be included in {_ENABLED} when SASL is used for inter-broker "
+                "communication"
+            )
+        config = MechanismConfig(settings, name, mechanism, self._jaas_file)
+        return mechanism, own_exchanges(config, self._wall_clock, self._scope)
+
+    def _jwt_validator(self, config: MechanismConfig) -> Validator:
+        try:
+            from minikafka.server.security.sasl.jwks import ProviderKeys
+        except ImportError:
+            raise config.error(f"checking signed tokens needs {install_hint('security')}") from None
+        # The settings of the keys are none of those that change while a node runs.
+        keys = self._provider_keys.get(config.listener)
+        if keys is None:
+            keys = self._provider_keys[config.listener] = ProviderKeys(config)
+            self._scope.spawn(keys.run(), "fetch keys")
+        return keys.validator(config).validate

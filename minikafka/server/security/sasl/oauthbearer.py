@@ -1,0 +1,103 @@
+"""The server's side of OAUTHBEARER (RFC 7628, KIP-255), and what holds for the claims of any token.
+
+A token that is refused is answered with a challenge that says so; the login fails at the client's
+next message. Extensions (KIP-342) are taken and ignored.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.server.security.sasl.mechanism import (
+    Authenticated,
+    LoginRefused,
+    unescape_name,
+)
+
+Validator = Callable[[str, int], Authenticated]
+"""Takes a token and the wall time in ms. Raises InvalidToken."""
+
+_INITIAL_RESPONSE: Final = re.compile(
+    rb"n,(?:a=(?P<acts_as>[^,\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x01]*\x01){1,100})\x01"
+)
+_BEARER: Final = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-_~+/.A-Za-z0-9]+=*)\x01")
+_NAME_MAX_BYTES: Final = 32767
+"""What a string of the protocol holds: a principal travels to the controller as one."""
+_LATEST_S: Final = 2**63 // 1000
+
+
+class InvalidToken(Exception):
+    """The text says why, for the log. `scope` is what the token would need, if it lacks that."""
+
+    def __init__(self, reason: str, scope: str | None = None) -> None:
+        super().__init__(reason)
+        self.scope = scope
+
+
+class OAuthBearerServer:
+    """One exchange, with one token."""
+
+    def __init__(self, validate: Validator) -> None:
+        self._validate = validate
+        self._refusal: LoginRefused | None = None
+
+    def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
+        """As `SaslServer.evaluate`."""
+        if self._refusal is not None:
+            raise self._refusal
+        initial = _INITIAL_RESPONSE.fullmatch(message)
+        bearer = initial and _BEARER.search(initial["pairs"])
+        if initial is None or bearer is None:
+            raise LoginRefused("a malformed message")
+        try:
+            found = self._validate(bearer[1].decode(), wall_ms)
+        except InvalidToken as error:
+            status = {"status": "invalid_token"}
+            if error.scope is not None:
+                status = {"status": "insufficient_scope", "scope": error.scope}
+            told = json.dumps(status, separators=(", ", ":"))
+            self._refusal = LoginRefused(f"an invalid token: {error}", told)
+            return told.encode()
+        acts_as = unescape_name((initial["acts_as"] or b"").decode(errors="replace"))
+        name = found.principal.name
+        if acts_as not in ("", name):
+            raise LoginRefused(
+                f"{name!r} wants to act as another",
+                f"Authentication failed: Client requested an authorization id ({acts_as[:255]}) "
+                f"that is different from the token's principal name ({name[:255]})",
+            )
+        return found
+
+
+def bearer_of(
+    claims: Mapping[str, Any], name_claim: str, wall_ms: int, skew_ms: int
+) -> Authenticated:
+    """Who a token with these claims stands for, and until when. Raises InvalidToken."""
+    name = claims.get(name_claim)
+    name = name.strip() if isinstance(name, str) else ""
+    if not (name and name.isprintable() and len(name.encode()) <= _NAME_MAX_BYTES):
+        raise InvalidToken(f"it has no name in the claim {name_claim}")
+    expires_ms = time_claim_ms(claims, "exp")
+    if expires_ms is None:
+        raise InvalidToken("it lacks the claim exp")
+    if wall_ms - skew_ms >= expires_ms:
+        raise InvalidToken(f"that of {name!r} has expired")
+    if wall_ms + skew_ms < (time_claim_ms(claims, "nbf") or 0):
+        raise InvalidToken(f"that of {name!r} is not valid yet")
+    if (time_claim_ms(claims, "iat") or 0) > expires_ms:
+        raise InvalidToken("it expires before it was issued")
+    return Authenticated(KafkaPrincipal("User", name), expires_wall_ms=expires_ms)
+
+
+def time_claim_ms(claims: Mapping[str, Any], name: str) -> int | None:
+    """A claim in seconds since 1970, as ms; None if it is absent. Raises InvalidToken."""
+    seconds = claims.get(name)
+    if seconds is None:
+        return None
+    if type(seconds) not in (int, float) or not 0 <= seconds < _LATEST_S:
+        raise InvalidToken(f"its claim {name} is no time")
+    return int(seconds * 1000)

@@ -1,0 +1,48 @@
+"""The server's side of PLAIN (RFC 4616): one message with a name and a password."""
+
+import hashlib
+import hmac
+from collections.abc import Mapping
+from typing import Final
+
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.server.security.sasl.mechanism import (
+    Authenticated,
+    LoginRefused,
+    require_own_identity,
+)
+
+_INVALID: Final = "Authentication failed: Invalid username or password"
+_NOBODYS: Final = bytes(hashlib.sha256().digest_size)
+
+
+class PlainServer:
+    """Keeps nothing of an exchange, so one serves all logins of a listener.
+
+    Digests are compared, and one for an unknown user too: the time tells neither a password's
+    length nor who exists.
+    """
+
+    def __init__(self, passwords: Mapping[str, str]) -> None:
+        self._digests = {user: _digest(password.encode()) for user, password in passwords.items()}
+
+    def evaluate(self, message: bytes, wall_ms: int) -> Authenticated:
+        """As `SaslServer.evaluate`."""
+        parts = message.split(b"\0", 3)
+        if len(parts) != 3:
+            text = f"Invalid SASL/PLAIN response: expected 3 tokens, got {len(parts)}"
+            raise LoginRefused("a malformed message", text)
+        authorization_id, user = (part.decode(errors="replace") for part in parts[:2])
+        for what, given in (("username", user), ("password", parts[2])):
+            if not given:
+                raise LoginRefused(f"no {what}", f"Authentication failed: {what} not specified")
+        if not hmac.compare_digest(_digest(parts[2]), self._digests.get(user, _NOBODYS)):
+            is_known = user in self._digests
+            reason = f"a wrong password for {user!r}" if is_known else "an unknown user"
+            raise LoginRefused(reason, _INVALID)
+        require_own_identity(authorization_id, user)
+        return Authenticated(KafkaPrincipal("User", user))
+
+
+def _digest(password: bytes) -> bytes:
+    return hashlib.sha256(password).digest()

@@ -1,0 +1,88 @@
+"""An address at an OAuth provider, or a file in its place: for public keys, or for tokens."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import unquote, urlsplit
+
+from minikafka.runtime.http import HttpRequest, send
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls.config import ssl_config_of
+from minikafka.server.security.tls.contexts import SslContexts
+from minikafka.server.security.tls.stores import read_stores
+from minikafka.server.settings.broker import BrokerSettings
+from minikafka.server.settings.declare import SettingError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from ssl import SSLContext
+
+    from minikafka.server.security.sasl.configuration import MechanismConfig
+
+_MAY_PASS: Final = (408, 429)
+"""Statuses below 500 that another attempt may not get."""
+
+
+class Endpoint:
+    """`path` is None unless it is a file; `shown` is the URL without what may be secret in it."""
+
+    def __init__(self, config: MechanismConfig, key: str) -> None:
+        """SecurityConfigError: `key` has no URL, or a store cannot be read."""
+        self._url: str = config.value(key) or ""
+        try:
+            parts = urlsplit(self._url)
+        except ValueError:
+            parts = urlsplit("")
+        if parts.scheme != "file" and not (parts.scheme in ("http", "https") and parts.hostname):
+            raise config.error(f"{key} must be set to a URL with http:, https: or file:")
+        self.path = Path(unquote(parts.path)) if parts.scheme == "file" else None
+        self._tls = _tls_context(config) if parts.scheme == "https" else None
+        self.shown = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
+
+    async def ask(
+        self,
+        headers: Mapping[str, str],
+        body: bytes | None = None,
+        *,
+        backoff_s: float = 0,
+        patience_s: float = 0,
+    ) -> bytes:
+        """The file's content, or the body of the answer. Raises OSError.
+
+        For `patience_s` it is asked again after pauses that double, from `backoff_s`.
+        """
+        if self.path is not None:
+            return self.path.read_bytes()
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + patience_s
+        request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body, self._tls)
+        while True:
+            try:
+                status, content = await send(request)
+            except OSError as error:
+                failure, may_pass = error, True
+            else:
+                if status == 200:
+                    return content
+                failure, may_pass = OSError(f"HTTP {status}"), status >= 500 or status in _MAY_PASS
+            pause_s = min(backoff_s, deadline - loop.time())
+            if pause_s <= 0 or not may_pass:
+                raise failure
+            await asyncio.sleep(pause_s)
+            backoff_s *= 2
+
+
+def _tls_context(config: MechanismConfig) -> SSLContext:
+    """By the `ssl.…` options of the JAAS entry, as in Kafka, and not by the listener's settings."""
+
+    def value(key: str) -> Any:
+        declared, text = BrokerSettings.declarations[key], config.options.get(key)
+        return declared.default if text is None else declared.parse(text)
+
+    try:
+        ssl_config = ssl_config_of(value)
+        return SslContexts(ssl_config, read_stores(ssl_config)).client
+    except (SecurityConfigError, SettingError) as error:
+        raise config.error(f"in the JAAS entry, {error}") from None

@@ -1,0 +1,158 @@
+"""The server's side of SCRAM (RFC 5802, without channel binding), for users and delegation tokens.
+
+Credentials are metadata. A delegation token (KIP-48) logs in with its id as the name, its HMAC in
+base64 as the password and the extension `tokenauth=true`, and is then its owner.
+"""
+
+from __future__ import annotations
+
+import hmac
+import re
+from base64 import b64decode, b64encode
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from minikafka.protocol.principal import KafkaPrincipal
+from minikafka.protocol.scram import MIN_ITERATIONS, ScramMechanism
+from minikafka.server.metadata.delegation_tokens import is_expired, token_hmac
+from minikafka.server.metadata.image import MetadataImage
+from minikafka.server.security.sasl.mechanism import (
+    Authenticated,
+    LoginRefused,
+    require_own_identity,
+    unescape_name,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_MESSAGE_MAX_BYTES: Final = 4096
+_NAME: Final = r"(?:[^\0=,]|=2C|=3D)+"
+_EXTENSIONS: Final = r"(?:,[A-Za-z]+=[^,]+)*"
+_CLIENT_FIRST: Final = re.compile(
+    rf"n,(?:a=(?P<acts_as>{_NAME}))?,"
+    rf"(?P<bare>n=(?P<name>{_NAME}),r=(?P<nonce>[!-+\--~]+)(?P<extensions>{_EXTENSIONS}))"
+)
+_CLIENT_FINAL: Final = re.compile(
+    rf"(?P<signed>c=[^,]*,r=(?P<nonce>[^,]+){_EXTENSIONS}),p=(?P<proof>[^,]+)"
+)
+
+
+class Credential(NamedTuple):
+    """What a login is checked against, and who it then is."""
+
+    principal: KafkaPrincipal
+    salt: bytes
+    iterations: int
+    stored_key: bytes
+    server_key: bytes
+    expires_wall_ms: int | None = None
+
+
+class ScramCredentials:
+    """Looks users and tokens up in `image`, which is empty until the node has its metadata."""
+
+    def __init__(self, token_secret: str | None, new_salt: Callable[[], str]) -> None:
+        self.image = MetadataImage()
+        self._token_secret = token_secret
+        self._new_salt = new_salt
+        # Derived once: else whoever knows a token's id could make us spend milliseconds at will.
+        self._token_keys: dict[tuple[str, ScramMechanism], tuple[bytes, int, bytes, bytes]] = {}
+
+    def of_user(self, name: str, mechanism: ScramMechanism) -> Credential:
+        """Raises LoginRefused."""
+        record = self.image.scram_credentials.get((name, mechanism.number))
+        if record is None:
+            raise LoginRefused("a user without a password for this mechanism")
+        return Credential(
+            KafkaPrincipal("User", name),
+            bytes(record.salt),
+            record.iterations,
+            bytes(record.stored_key),
+            bytes(record.server_key),
+        )
+
+    def of_token(self, token_id: str, mechanism: ScramMechanism, wall_ms: int) -> Credential:
+        """Raises LoginRefused."""
+        tokens = self.image.delegation_tokens
+        token = tokens.get(token_id)
+        if token is None or not self._token_secret:
+            raise LoginRefused("an unknown delegation token")
+        if is_expired(token, wall_ms):
+            raise LoginRefused(f"the delegation token {token_id} has expired")
+        if (token_id, mechanism) not in self._token_keys:
+            self._token_keys = {k: keys for k, keys in self._token_keys.items() if k[0] in tokens}
+            password = b64encode(token_hmac(self._token_secret, token_id))
+            self._token_keys[token_id, mechanism] = self._derive(password, mechanism)
+        owner = KafkaPrincipal("User", token.owner.partition(":")[2], token_authenticated=True)
+        return Credential(owner, *self._token_keys[token_id, mechanism], token.expiration_timestamp)
+
+    def _derive(
+        self, password: bytes, mechanism: ScramMechanism
+    ) -> tuple[bytes, int, bytes, bytes]:
+        salt = self._new_salt().encode()
+        salted = mechanism.salted_password(password, salt, MIN_ITERATIONS)
+        stored_key = mechanism.stored_key(mechanism.client_key(salted))
+        return salt, MIN_ITERATIONS, stored_key, mechanism.server_key(salted)
+
+
+class ScramServer:
+    """One exchange of two messages. `nonce` must be unpredictable and without commas."""
+
+    def __init__(
+        self, mechanism: ScramMechanism, credentials: ScramCredentials, nonce: str
+    ) -> None:
+        self._mechanism = mechanism
+        self._credentials = credentials
+        self._nonce = nonce
+        self._name = ""
+        self._is_token = False
+        self._transcript = ""
+
+    def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
+        """As `SaslServer.evaluate`."""
+        if not self._transcript:
+            return self._challenge(_parse(_CLIENT_FIRST, message), wall_ms)
+        return self._verify(_parse(_CLIENT_FINAL, message), wall_ms)
+
+    def _challenge(self, first: re.Match[str], wall_ms: int) -> bytes:
+        self._name = unescape_name(first["name"])
+        self._is_token = "tokenauth=true" in first["extensions"].lower().split(",")
+        credential = self._credential(wall_ms)
+        require_own_identity(unescape_name(first["acts_as"] or ""), self._name)
+        self._nonce = first["nonce"] + self._nonce
+        salt = b64encode(credential.salt).decode()
+        challenge = f"r={self._nonce},s={salt},i={credential.iterations}"
+        self._transcript = f"{first['bare']},{challenge}"
+        return challenge.encode()
+
+    def _verify(self, final: re.Match[str], wall_ms: int) -> Authenticated:
+        # Older versions of librdkafka put their own nonce before the whole once more.
+        if not final["nonce"].endswith(self._nonce):
+            raise LoginRefused("the nonce of another exchange")
+        # Looked up again: a password that was changed meanwhile lets nobody in any more.
+        mechanism, credential = self._mechanism, self._credential(wall_ms)
+        transcript = f"{self._transcript},{final['signed']}".encode()
+        try:
+            proof = b64decode(final["proof"], validate=True)
+            client_key = mechanism.masked(proof, credential.stored_key, transcript)
+        except ValueError:
+            raise LoginRefused("a malformed proof") from None
+        if not hmac.compare_digest(mechanism.stored_key(client_key), credential.stored_key):
+            raise LoginRefused(f"a wrong password for {self._name!r}")
+        reply = b"v=" + b64encode(mechanism.signature(credential.server_key, transcript))
+        return Authenticated(credential.principal, reply, credential.expires_wall_ms)
+
+    def _credential(self, wall_ms: int) -> Credential:
+        if self._is_token:
+            return self._credentials.of_token(self._name, self._mechanism, wall_ms)
+        return self._credentials.of_user(self._name, self._mechanism)
+
+
+def _parse(form: re.Pattern[str], message: bytes) -> re.Match[str]:
+    """As in Kafka, a name beyond ASCII never logs in."""
+    if len(message) > _MESSAGE_MAX_BYTES or not message.isascii():
+        raise LoginRefused("a message that is too long, or not ASCII")
+    found = form.fullmatch(message.decode())
+    if found is None:
+        raise LoginRefused("a malformed message")
+    return found

@@ -1,0 +1,88 @@
+"""This node's own tokens: from a file, or by the client credentials grant (RFC 6749, 4.4)."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from base64 import b64encode
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlencode
+
+from minikafka.channel.sasl_mechanisms import AuthenticationFailed
+from minikafka.server.security.sasl.oauthbearer import InvalidToken, time_claim_ms
+from minikafka.server.security.sasl.provider import Endpoint
+from minikafka.server.security.sasl.unsecured_tokens import read_token
+
+if TYPE_CHECKING:
+    from minikafka.runtime.clock import WallClock
+    from minikafka.runtime.tasks import Scope
+    from minikafka.server.security.sasl.configuration import MechanismConfig
+
+_REUSED_SHARE: Final = 0.8
+"""Of a token's lifetime. Sessions are renewed later than that, and so get a new token."""
+_RETRY_MS: Final = 1000
+
+
+class TokenRetriever:
+    """Kafka's OAuthBearerLoginCallbackHandler. All logins share a token, and the request for it."""
+
+    def __init__(self, config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> None:
+        """Raises SecurityConfigError."""
+        self._endpoint = Endpoint(config, "sasl.oauthbearer.token.endpoint.url")
+        self._wall_clock = wall_clock
+        self._scope = scope
+        self._request = ({}, b"") if self._endpoint.path else _token_request(config)
+        self._token = ""
+        self._failure = ""
+        self._renew_at_ms = self._expires_ms = 0
+        self._retrieval: asyncio.Task[None] | None = None
+
+    async def token(self) -> str:
+        """While the provider is down, the last one until it expires. AuthenticationFailed."""
+        if self._wall_clock.now_ms() >= self._renew_at_ms:
+            if self._retrieval is None or self._retrieval.done():
+                # A task of its own: the provider may be slower than a connection is patient.
+                self._retrieval = self._scope.spawn(self._retrieve(), "get a token")
+            await asyncio.wait([self._retrieval], timeout=1 if self._is_valid() else None)
+        if not self._is_valid():
+            raise AuthenticationFailed(f"no token from {self._endpoint.shown}: {self._failure}")
+        return self._token
+
+    def _is_valid(self) -> bool:
+        return self._wall_clock.now_ms() < self._expires_ms
+
+    async def _retrieve(self) -> None:
+        try:
+            content = await self._endpoint.ask(*self._request)
+            token = content.decode() if self._endpoint.path else json.loads(content)["access_token"]
+            expires_ms = time_claim_ms(read_token(token.strip())[1], "exp") or 0
+            self._token, self._expires_ms = token.strip(), expires_ms
+            self._failure = "the one that it has is expired"
+        except (OSError, InvalidToken) as error:
+            self._failure = str(error)
+        except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+            self._failure = "its answer holds none"
+        else:
+            now_ms = self._wall_clock.now_ms()
+            self._renew_at_ms = now_ms + int(_REUSED_SHARE * (expires_ms - now_ms))
+        self._renew_at_ms = max(self._renew_at_ms, self._wall_clock.now_ms() + _RETRY_MS)
+
+
+def _token_request(config: MechanismConfig) -> tuple[dict[str, str], bytes]:
+    """Headers and body."""
+    client_id, secret, scope = (
+        config.value(key) or config.options.get(option, "").strip()
+        for key, option in (
+            ("sasl.oauthbearer.client.credentials.client.id", "clientId"),
+            ("sasl.oauthbearer.client.credentials.client.secret", "clientSecret"),
+            ("sasl.oauthbearer.scope", "scope"),
+        )
+    )
+    if not (client_id and secret):
+        raise config.error("the token endpoint needs clientId and clientSecret in the JAAS entry")
+    headers = {
+        "Authorization": "Basic " + b64encode(f"{client_id}:{secret}".encode()).decode(),
+        "Content-Type": "application/x-www-form-urlencoded",
+    }
+    form = {"grant_type": "client_credentials"} | ({"scope": scope} if scope else {})
+    return headers, urlencode(form).encode()

@@ -1,0 +1,82 @@
+"""Tokens without a signature (RFC 7515, appendix A.5): Kafka's default for OAUTHBEARER.
+
+Anybody can make one with any name, so they are for development alone. The options are those of the
+JAAS entry: `unsecuredLogin…` for making tokens, `unsecuredValidator…` for taking them (KIP-255).
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from typing import TYPE_CHECKING, Any
+
+from minikafka.server.security.sasl.oauthbearer import InvalidToken, bearer_of, time_claim_ms
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from minikafka.server.security.sasl.mechanism import Authenticated
+
+
+class UnsecuredValidator:
+    """Believes what a token says (Kafka: OAuthBearerUnsecuredValidatorCallbackHandler)."""
+
+    def __init__(self, options: Mapping[str, str]) -> None:
+        """ValueError: an option that should be a number is none."""
+        own = _with_prefix(options, "unsecuredValidator")
+        self._name_claim = own.get("PrincipalClaimName", "").strip() or "sub"
+        self._scope_claim = own.get("ScopeClaimName", "").strip() or "scope"
+        self._required_scope = own.get("RequiredScope", "").split()
+        self._skew_ms = int(own.get("AllowableClockSkewMs", "").strip() or 0)
+
+    def __call__(self, token: str, wall_ms: int) -> Authenticated:
+        """As `Validator`."""
+        header, claims, signature = read_token(token)
+        if header.get("alg") != "none" or signature:
+            raise InvalidToken("it is signed, and this listener has no validator for that")
+        found = bearer_of(claims, self._name_claim, wall_ms, self._skew_ms)
+        if (time_claim_ms(claims, "iat") or 0) > wall_ms + self._skew_ms:
+            raise InvalidToken("it was issued in the future")
+        claimed = claims.get(self._scope_claim)
+        scope = claimed if isinstance(claimed, list) else [claimed]
+        if any(required not in scope for required in self._required_scope):
+            raise InvalidToken("it lacks a scope", f"[{', '.join(self._required_scope)}]")
+        return found
+
+
+class UnsecuredLogin:
+    """Makes tokens (Kafka: OAuthBearerUnsecuredLoginCallbackHandler)."""
+
+    def __init__(self, options: Mapping[str, str]) -> None:
+        """ValueError: an option that should be a number is none."""
+        own = _with_prefix(options, "unsecuredLogin")
+        numbers, lists = _with_prefix(own, "NumberClaim_"), _with_prefix(own, "ListClaim_")
+        self._lifetime_s = int(own.get("LifetimeSeconds", 3600))
+        self._claims: dict[str, Any] = {
+            **_with_prefix(own, "StringClaim_"),
+            **{name: float(text) for name, text in numbers.items()},
+            # The first character of a list is its delimiter.
+            **{name: text[1:].split(text[0]) if text[1:] else [] for name, text in lists.items()},
+        }
+
+    def token(self, wall_ms: int) -> str:
+        """One that begins in this second."""
+        times = {"iat": wall_ms // 1000, "exp": wall_ms / 1000 + self._lifetime_s}
+        parts = (json.dumps(part).encode() for part in ({"alg": "none"}, self._claims | times))
+        return "".join(urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts)
+
+
+def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
+    """Header, claims and signature of a JWT, none of them verified. Raises InvalidToken."""
+    try:
+        *encoded, signature = token.split(".", 2)
+        header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)
+    except (ValueError, RecursionError):
+        raise InvalidToken("it is no JWT") from None
+    if not (isinstance(header, dict) and isinstance(claims, dict)):
+        raise InvalidToken("it is no JWT")
+    return header, claims, signature
+
+
+def _with_prefix(options: Mapping[str, str], prefix: str) -> dict[str, str]:
+    return {k.removeprefix(prefix): value for k, value in options.items() if k.startswith(prefix)}

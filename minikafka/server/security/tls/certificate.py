@@ -1,0 +1,95 @@
+"""The names in an X.509 certificate (RFC 5280), spelled as Java spells them.
+
+ACLs that were written for Kafka name a client by `X500Principal.getName()`. That is RFC 2253 with
+Java's own choices: which attributes have a keyword, what is escaped, what is shown in hexadecimal.
+Nothing is verified here; that is OpenSSL's work.
+"""
+
+from typing import Final, NamedTuple
+
+from minikafka.server.security.tls.der import SET, DerError, Element, read_element
+
+_KEYWORDS: Final = {
+    "2.5.4.3": "CN",
+    "2.5.4.6": "C",
+    "2.5.4.7": "L",
+    "2.5.4.8": "ST",
+    "2.5.4.9": "STREET",
+    "2.5.4.10": "O",
+    "2.5.4.11": "OU",
+    "0.9.2342.19200300.100.1.1": "UID",
+    "0.9.2342.19200300.100.1.25": "DC",
+}
+_BMP_STRING: Final = 0x1E
+#: UTF8String, PrintableString, T61String, IA5String, GeneralString, and that
+_STRINGS: Final = frozenset({0x0C, 0x13, 0x14, 0x16, 0x1B, _BMP_STRING})
+_ESCAPES: Final = {0: "\\00"} | {ord(special): f"\\{special}" for special in ',=+<>#;"\\'}
+_ESCAPED_AT_THE_ENDS: Final = " \r"
+
+_VERSION: Final = 0xA0
+_EXTENSIONS: Final = 0xA3
+_SUBJECT_ALT_NAME: Final = "2.5.29.17"
+
+
+class Certificate(NamedTuple):
+    """`alternative_names` are those of the subject (hosts, addresses, …), each as DER."""
+
+    der: bytes
+    subject: str
+    issuer: str
+    alternative_names: frozenset[bytes]
+
+
+def read_certificate(der: bytes) -> Certificate:
+    """Raises DerError."""
+    match read_element(der).children():
+        case [signed, _, _]:
+            fields = [field for field in signed.children() if field.tag != _VERSION]
+        case _:
+            fields = []
+    match fields:
+        case [_, _, issuer, _, subject, _, *optional]:
+            names = _alternative_names(optional)
+            return Certificate(der, distinguished_name(subject), distinguished_name(issuer), names)
+        case _:
+            raise DerError("not a certificate")
+
+
+def distinguished_name(name: Element) -> str:
+    """`CN=Doe\\, Jo,O=Shop`: the last part first. Raises DerError."""
+    parts = ("+".join(map(_attribute, part.children(SET))) for part in reversed(name.children()))
+    return ",".join(parts)
+
+
+def _attribute(attribute: Element) -> str:
+    kind, value = attribute.pair()
+    oid = kind.oid()
+    if oid not in _KEYWORDS or value.tag not in _STRINGS:
+        return f"{_KEYWORDS.get(oid, oid)}=#{value.encoded.hex()}"
+    text = _text(value).translate(_ESCAPES)
+    start = len(text) - len(text.lstrip(_ESCAPED_AT_THE_ENDS))
+    end = len(text.rstrip(_ESCAPED_AT_THE_ENDS))
+    escaped = (each if start <= index < end else f"\\{each}" for index, each in enumerate(text))
+    return f"{_KEYWORDS[oid]}={''.join(escaped)}"
+
+
+def _text(value: Element) -> str:
+    """Java 17 reads the older kinds of strings as UTF-8, Java 25 as Latin-1: here each has its way
+    where the other would garble the name.
+    """
+    if value.tag == _BMP_STRING:
+        return value.content.decode("utf-16-be", "replace")
+    try:
+        return value.content.decode()
+    except UnicodeDecodeError:
+        return value.content.decode("latin-1")
+
+
+def _alternative_names(optional_fields: list[Element]) -> frozenset[bytes]:
+    for field in optional_fields:
+        if field.tag == _EXTENSIONS:
+            for extension in read_element(field.content).children():
+                match extension.children():
+                    case [kind, *_, value] if kind.oid() == _SUBJECT_ALT_NAME:
+                        return frozenset(n.encoded for n in read_element(value.content).children())
+    return frozenset()

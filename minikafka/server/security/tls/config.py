@@ -1,0 +1,85 @@
+"""The TLS settings of one listener."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from minikafka.server.settings.broker import BrokerSettings
+
+
+class SslConfig(NamedTuple):
+    """Each field is the setting `ssl.…` of its name; None where that is unset or empty."""
+
+    keystore_location: str | None
+    keystore_password: str | None
+    keystore_key: str | None
+    keystore_certificate_chain: str | None
+    key_password: str | None
+    truststore_location: str | None
+    truststore_password: str | None
+    truststore_certificates: str | None
+    client_auth: str
+    principal_mapping_rules: str
+    enabled_protocols: tuple[str, ...]
+    cipher_suites: tuple[str, ...]
+    endpoint_identification_algorithm: str | None
+    allow_dn_changes: bool
+    allow_san_changes: bool
+
+    def __repr__(self) -> str:
+        return f"SslConfig({self.keystore_name}, {self.truststore_name})"
+
+    @property
+    def admission(self) -> tuple[str | None, ...]:
+        """What decides who gets in, and as whom."""
+        trusted = self.truststore_location, self.truststore_certificates
+        return *trusted, self.client_auth, self.principal_mapping_rules
+
+    @property
+    def keystore_name(self) -> str:
+        """What a message calls the key store."""
+        location = self.keystore_location
+        return f"ssl.keystore.location={location}" if location else "ssl.keystore.key"
+
+    @property
+    def truststore_name(self) -> str:
+        """What a message calls the trust store."""
+        location = self.truststore_location
+        return f"ssl.truststore.location={location}" if location else "ssl.truststore.certificates"
+
+
+def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslConfig:
+    """The settings with the listener's prefix, and the general ones where it has none."""
+
+    def value(key: str) -> Any:
+        return settings.of_listener(listener, key)
+
+    client_auth = value("ssl.client.auth")
+    own_key = f"listener.name.{listener.lower()}.ssl.client.auth"
+    if protocol == "SASL_SSL" and own_key not in settings.originals:
+        client_auth = "none"  # KIP-684: the general key was never meant for these
+    return ssl_config_of(value, client_auth)
+
+
+def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> SslConfig:
+    """`value` gives that of a key."""
+    return SslConfig(
+        keystore_location=value("ssl.keystore.location") or None,
+        keystore_password=value("ssl.keystore.password") or None,
+        keystore_key=value("ssl.keystore.key") or None,
+        keystore_certificate_chain=value("ssl.keystore.certificate.chain") or None,
+        key_password=value("ssl.key.password") or None,
+        truststore_location=value("ssl.truststore.location") or None,
+        truststore_password=value("ssl.truststore.password") or None,
+        truststore_certificates=value("ssl.truststore.certificates") or None,
+        client_auth=client_auth,
+        principal_mapping_rules=value("ssl.principal.mapping.rules"),
+        enabled_protocols=value("ssl.enabled.protocols"),
+        cipher_suites=value("ssl.cipher.suites"),
+        endpoint_identification_algorithm=value("ssl.endpoint.identification.algorithm") or None,
+        allow_dn_changes=value("ssl.allow.dn.changes"),
+        allow_san_changes=value("ssl.allow.san.changes"),
+    )

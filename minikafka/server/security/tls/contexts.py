@@ -1,0 +1,91 @@
+"""What the TLS settings of a listener and its stores come to at one time."""
+
+import ssl
+from contextlib import suppress
+from functools import cached_property
+from typing import Final
+
+from minikafka.protocol.principal import ANONYMOUS, KafkaPrincipal
+from minikafka.server.security.errors import HandshakeRefused, SecurityConfigError, tls_reason
+from minikafka.server.security.tls.certificate import read_certificate
+from minikafka.server.security.tls.config import SslConfig
+from minikafka.server.security.tls.der import DerError
+from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
+from minikafka.server.security.tls.stores import Stores, load_keys, load_trusted
+from minikafka.server.security.tls.suites import choose_suites
+
+_VERIFY_MODES: Final = {
+    "none": ssl.CERT_NONE,
+    "requested": ssl.CERT_OPTIONAL,
+    "required": ssl.CERT_REQUIRED,
+}
+_HANDSHAKE_FLIGHTS: Final = 4
+
+
+class SslContexts:
+    """`server` accepts the listener's clients, `client` connects to that listener of other nodes.
+
+    Never changed: a connection keeps the one that it began with. Sessions are resumed only within
+    one, so that none outlasts the trust store that let it in.
+    """
+
+    def __init__(self, config: SslConfig, stores: Stores) -> None:
+        """Raises SecurityConfigError."""
+        algorithm = config.endpoint_identification_algorithm
+        if algorithm is not None and algorithm.lower() != "https":
+            raise SecurityConfigError(
+                f"ssl.endpoint.identification.algorithm: {algorithm} is neither https nor empty"
+            )
+        self.config = config
+        self.stores = stores
+        self.suites = choose_suites(config.enabled_protocols, config.cipher_suites)
+        self._mapper = SslPrincipalMapper(config.principal_mapping_rules)
+        self.server = self._context(ssl.PROTOCOL_TLS_SERVER, _VERIFY_MODES[config.client_auth])
+
+    @cached_property
+    def client(self) -> ssl.SSLContext:
+        """Shows the listener's own certificate where one is asked for."""
+        context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
+        context.check_hostname = self.config.endpoint_identification_algorithm is not None
+        return context
+
+    def principal_of(self, certificate: bytes | None) -> KafkaPrincipal:
+        """Who has shown this verified certificate (DER), or none. Raises HandshakeRefused."""
+        if certificate is None:
+            return ANONYMOUS
+        try:
+            subject = read_certificate(certificate).subject
+        except DerError as error:
+            raise HandshakeRefused(f"its certificate cannot be read: {error}") from None
+        name = self._mapper.name_of(subject)
+        if name is None:
+            raise HandshakeRefused(f"none of ssl.principal.mapping.rules fits {subject!r}")
+        return KafkaPrincipal("User", name)
+
+    def require_handshake_with(self, other: "SslContexts") -> None:
+        """A broker with these must be able to connect to one with the `other`, host names apart.
+
+        Raises SecurityConfigError.
+        """
+        context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
+        context.check_hostname = False
+        there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+        ends = context.wrap_bio(back, there), other.server.wrap_bio(there, back, server_side=True)
+        try:
+            for end in ends * _HANDSHAKE_FLIGHTS:
+                with suppress(ssl.SSLWantReadError):
+                    end.do_handshake()
+        except ssl.SSLError as error:
+            raise SecurityConfigError(
+                f"brokers could not connect to each other with these stores: {tls_reason(error)}"
+            ) from None
+
+    def _context(self, side: int, verify_mode: ssl.VerifyMode) -> ssl.SSLContext:
+        context = ssl.SSLContext(side)
+        context.options |= ssl.OP_NO_RENEGOTIATION
+        context.verify_mode = verify_mode
+        self.suites.restrict(context)
+        load_keys(context, self.stores, self.config)
+        if verify_mode != ssl.CERT_NONE:
+            load_trusted(context, self.stores, self.config)
+        return context

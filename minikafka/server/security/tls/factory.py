@@ -1,0 +1,143 @@
+"""The TLS of one listener while a node runs (Kafka: SslFactory), renewed by KIP-226."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls.config import ssl_config
+from minikafka.server.security.tls.contexts import SslContexts
+from minikafka.server.security.tls.stores import read_stores
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from minikafka.server.settings.broker import BrokerSettings
+
+logger = logging.getLogger("minikafka.security")
+
+
+class SslFactory:
+    """Owns `contexts`, with which the next connection to or from this listener begins.
+
+    While it `is_closed`, they would let in others than the settings say, so nobody is let in.
+    """
+
+    def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
+        """Raises SecurityConfigError."""
+        self.is_closed = False
+        self._listener = listener
+        self._protocol = protocol
+        self._is_between_brokers = (
+            settings.is_broker and listener == settings.inter_broker_listener_name
+        )
+        config = ssl_config(settings, listener, protocol)
+        with self._naming_the_listener():
+            self.contexts = SslContexts(config, read_stores(config))
+            if self._is_between_brokers:
+                if not self.contexts.stores.keys:
+                    raise SecurityConfigError("it is the one between brokers, and has no key store")
+                self.contexts.require_handshake_with(self.contexts)
+        self._remark()
+
+    def validate(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
+        """Raises SecurityConfigError for a change that is to be refused; nothing is changed.
+
+        Other brokers are renewed before or after this one, so old and new must accept each other.
+        `reconfigure` does not ask that: after a restart it takes several changes in one step.
+        """
+        present, renewed = self.contexts, self._renewed(settings, altered_keys)
+        if renewed is present:
+            return
+        with self._naming_the_listener():
+            _require_compatible(present, renewed)
+            if self._is_between_brokers:
+                present.require_handshake_with(renewed)
+                renewed.require_handshake_with(present)
+
+    def _renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
+        """The contexts that `settings` give. Raises SecurityConfigError.
+
+        Files are read again if a setting differs, or if one of this listener's is among the
+        `altered_keys`: to set a path once more is how a file that was overwritten is announced.
+        """
+        present = self.contexts
+        config = ssl_config(settings, self._listener, self._protocol)
+        prefix = f"listener.name.{self._listener.lower()}.ssl."
+        if config == present.config and not any(key.startswith(prefix) for key in altered_keys):
+            return present
+        with self._naming_the_listener():
+            stores = read_stores(config)
+            if (config, stores) == (present.config, present.stores):
+                return present
+            renewed = SslContexts(config, stores)
+            if self._is_between_brokers:
+                renewed.require_handshake_with(renewed)
+        return renewed
+
+    def reconfigure(
+        self, settings: BrokerSettings, altered_keys: Collection[str], *, is_starting: bool = False
+    ) -> None:
+        """Follow the settings in effect. What is no good is logged, and does no harm.
+
+        A node that `is_starting` also takes what needs a restart: this is one.
+        """
+        try:
+            renewed = self._renewed(settings, altered_keys)
+            if not is_starting:
+                with self._naming_the_listener():
+                    _require_compatible(self.contexts, renewed)
+        except SecurityConfigError as error:
+            wanted = ssl_config(settings, self._listener, self._protocol)
+            if is_starting:
+                self.is_closed = wanted.admission != self.contexts.config.admission
+            if self.is_closed:
+                logger.error("%s; it refuses all clients", error)
+            else:
+                logger.error("%s; it goes on with the stores and settings that it had", error)
+            return
+        self.is_closed = False
+        if renewed is not self.contexts:
+            self.contexts = renewed
+            logger.info("the listener %s has new TLS stores or settings", self._listener)
+            self._remark()
+
+    def _remark(self) -> None:
+        for remark in self.contexts.suites.remarks:
+            logger.warning("the listener %s: %s", self._listener, remark)
+
+    @contextmanager
+    def _naming_the_listener(self) -> Iterator[None]:
+        try:
+            yield
+        except SecurityConfigError as error:
+            raise SecurityConfigError(f"the listener {self._listener}: {error}") from None
+
+
+def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
+    """Clients and ACLs that knew the broker by its certificate must know it by the new one."""
+    before, after, config = present.stores, renewed.stores, renewed.config
+    if bool(before.keys) != bool(after.keys):
+        raise SecurityConfigError("a key store is neither added nor removed without a restart")
+    if after.trusted and not before.trusted:
+        raise SecurityConfigError("a trust store is not added without a restart")
+    if before.trusted and not after.trusted:  # it would trust all public authorities
+        raise SecurityConfigError("a trust store is not removed without a restart")
+    old, new = ([entry.chain[0] for entry in stores.keys] for stores in (before, after))
+    old_subjects, new_subjects = ({each.subject.lower() for each in own} for own in (old, new))
+    if old_subjects != new_subjects and not config.allow_dn_changes:
+        raise SecurityConfigError(
+            f"the new certificate is for {new[0].subject}, the present one for {old[0].subject} "
+            "(see ssl.allow.dn.changes)"
+        )
+    old_names, new_names = (
+        {n for each in own for n in each.alternative_names} for own in (old, new)
+    )
+    if not old_names <= new_names and not config.allow_san_changes:
+        raise SecurityConfigError(
+            "the new certificate lacks alternative names of the present one "
+            "(see ssl.allow.san.changes)"
+        )

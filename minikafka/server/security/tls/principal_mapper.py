@@ -1,0 +1,89 @@
+"""`ssl.principal.mapping.rules`: from the subject of a certificate to a user's name (KIP-371).
+
+    RULE:^CN=(.*?),OU=Services,.*$/$1/L, RULE:…, DEFAULT
+
+The first rule whose pattern matches the whole subject gives the name, in lower case after `L`, in
+upper case after `U`. `DEFAULT` takes the subject as it is.
+"""
+
+import re
+from typing import Final, NamedTuple
+
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls.java_pattern import compile_java
+
+_KEY: Final = "ssl.principal.mapping.rules"
+_RULE: Final = re.compile(
+    r"(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,[\s,]*|\Z)", re.DOTALL
+)
+_REPLACEMENT_PART: Final = re.compile(r"\$([0-9]+)|\$\{(\w+)\}|\\(.)|(.)", re.DOTALL)
+
+
+class _Rule(NamedTuple):
+    """`replacement` has texts, and the numbers of groups."""
+
+    pattern: re.Pattern[str]
+    replacement: tuple[str | int, ...]
+    case: str
+
+    def apply(self, subject: str) -> str:
+        def replace(found: re.Match[str]) -> str:
+            return "".join(p if isinstance(p, str) else found[p] or "" for p in self.replacement)
+
+        # Kafka replaces every match, not only the whole one: `RULE:.*/x/` gives "xx".
+        name = self.pattern.sub(replace, subject)
+        return name.lower() if self.case == "L" else name.upper() if self.case == "U" else name
+
+
+_DEFAULT: Final = _Rule(re.compile(".*", re.DOTALL), (0,), "")
+
+
+class SslPrincipalMapper:
+    """The rules of one listener."""
+
+    def __init__(self, rules: str) -> None:
+        """Raises SecurityConfigError, which shows the rule that is none."""
+        self._rules: list[_Rule] = []
+        rest = rules.lstrip(", \t\r\n")
+        while rest:
+            found = _RULE.match(rest)
+            if found is None:
+                raise SecurityConfigError(
+                    f"{_KEY}: {rest} is neither DEFAULT nor RULE:pattern/replacement/[LU]"
+                )
+            try:
+                self._rules.append(_DEFAULT if found[1] is None else _rule(*found.groups()))
+            except re.error as error:
+                shown = found[0].rstrip(", ")
+                raise SecurityConfigError(f"{_KEY}: {shown}: {error.msg}") from None
+            rest = rest[found.end() :]
+
+    def name_of(self, subject: str) -> str | None:
+        """None when no rule fits."""
+        for rule in self._rules:
+            if rule.pattern.fullmatch(subject):
+                return rule.apply(subject)
+        return None
+
+
+def _rule(java_pattern: str, replacement: str, case: str) -> _Rule:
+    pattern = compile_java(java_pattern)
+    parts: list[str | int] = []
+    for digits, name, escaped, plain in _REPLACEMENT_PART.findall(replacement):
+        if digits and (pattern.groups or digits[0] == "0"):
+            parts += _reference(digits, pattern.groups)
+        elif name in pattern.groupindex:
+            parts.append(pattern.groupindex[name])
+        elif digits or name or plain == "$":
+            raise re.error("the replacement has a $ that names no group")
+        else:
+            parts.append(escaped or plain)
+    return _Rule(pattern, tuple(parts), case)
+
+
+def _reference(digits: str, group_count: int) -> list[str | int]:
+    """`$12` is group 12 if there is one, else group 1 and a "2", else it stands for itself."""
+    for length in range(len(digits), 0, -1):
+        if int(digits[:length]) <= group_count:
+            return [int(digits[:length]), digits[length:]]
+    return [f"${digits}"]

@@ -1,0 +1,170 @@
+"""Reads the key store and the trust store of a listener, and hands them to OpenSSL.
+
+The content tells the format, whatever `ssl.keystore.type` says: Java, too, reads PKCS12 as "JKS",
+and keytool writes it into files that are called `.jks`. No key is ever written to a file.
+"""
+
+import os
+import ssl
+import stat
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from minikafka.server.security.errors import SecurityConfigError
+from minikafka.server.security.tls import jks, pem, pkcs12
+from minikafka.server.security.tls.certificate import Certificate
+from minikafka.server.security.tls.config import SslConfig
+from minikafka.server.security.tls.der import DerError
+from minikafka.server.security.tls.entries import KeyEntry, StoreError
+
+_STORE_MAX_BYTES: Final = 16 << 20
+_NO_FORMAT: Final = "it is neither JKS, PKCS12 nor PEM"
+
+
+class Stores(NamedTuple):
+    """`keys` is empty without a key store. So is `trusted` without a trust store: then the
+    system's authorities are trusted, as Java trusts its own.
+    """
+
+    keys: tuple[KeyEntry, ...]
+    trusted: tuple[Certificate, ...]
+
+
+def read_stores(config: SslConfig) -> Stores:
+    """What the files and settings hold now. Raises SecurityConfigError."""
+    _require_consistent(config)
+    with _reading(config.keystore_name):
+        keys = _read_keys(config)
+    with _reading(config.truststore_name):
+        return Stores(tuple(keys), tuple(_read_trusted(config)))
+
+
+def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
+    """Of several keys of one algorithm the first is used. Raises SecurityConfigError."""
+    password = config.key_password or config.keystore_password or ""
+    with _reading(config.keystore_name):
+        for entry in reversed(stores.keys):
+            chain = b"".join(pem.encode(b"CERTIFICATE", each.der) for each in entry.chain)
+            with _as_path(chain) as chain_path, _as_path(entry.key_pem) as key_path:
+                try:
+                    # Without a password OpenSSL would ask for one at the terminal.
+                    context.load_cert_chain(chain_path, key_path, password)
+                except (OSError, ValueError) as error:
+                    raise StoreError(_why_not_loaded(entry, error)) from None
+
+
+def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
+    """As with Java, every certificate is an anchor, root or not. Raises SecurityConfigError."""
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    with _reading(config.truststore_name):
+        if stores.trusted:
+            context.load_verify_locations(cadata=b"".join(each.der for each in stores.trusted))
+        else:
+            context.set_default_verify_paths()
+
+
+def _require_consistent(config: SslConfig) -> None:
+    if bool(config.keystore_key) != bool(config.keystore_certificate_chain):
+        fault = "ssl.keystore.key and ssl.keystore.certificate.chain need each other"
+    elif config.keystore_key and config.keystore_location:
+        fault = "ssl.keystore.key and ssl.keystore.location exclude each other"
+    elif config.truststore_certificates and config.truststore_location:
+        fault = "ssl.truststore.certificates and ssl.truststore.location exclude each other"
+    elif config.keystore_password and not (config.keystore_location or config.keystore_key):
+        fault = "ssl.keystore.password is set, but no ssl.keystore.location"
+    elif config.truststore_password and not (
+        config.truststore_location or config.truststore_certificates
+    ):
+        fault = "ssl.truststore.password is set, but no ssl.truststore.location"
+    else:
+        return
+    raise SecurityConfigError(fault)
+
+
+def _read_keys(config: SslConfig) -> list[KeyEntry]:
+    if config.keystore_key:
+        inline = f"{config.keystore_key}\n{config.keystore_certificate_chain}"
+        return pem.read_keys(inline.encode(errors="replace"))
+    if not config.keystore_location:
+        return []
+    content, password = _read_file(config.keystore_location), config.keystore_password
+    if content.startswith(jks.MAGIC):
+        key_password = config.key_password or password
+        if key_password is None:
+            raise StoreError("it is JKS, which needs ssl.keystore.password")
+        keys = jks.read_keys(content, password, key_password)
+    elif pkcs12.is_pkcs12(content):
+        keys = pkcs12.read_keys(content, password)
+    elif pem.is_pem(content):
+        keys = pem.read_keys(content)
+    else:
+        raise StoreError(_NO_FORMAT)
+    if not keys:
+        raise StoreError("it has no private key with a certificate")
+    return keys
+
+
+def _read_trusted(config: SslConfig) -> list[Certificate]:
+    if config.truststore_certificates:
+        content = config.truststore_certificates.encode(errors="replace")
+    elif config.truststore_location:
+        content = _read_file(config.truststore_location)
+    else:
+        return []
+    if content.startswith(jks.MAGIC):
+        trusted = jks.read_trusted(content, config.truststore_password)
+    elif pkcs12.is_pkcs12(content):
+        trusted = pkcs12.read_trusted(content, config.truststore_password)
+    elif pem.is_pem(content):
+        trusted = pem.read_trusted(content)
+    else:
+        raise StoreError(_NO_FORMAT)
+    if not trusted:
+        raise StoreError("it has no certificate")
+    return trusted
+
+
+def _read_file(path: str) -> bytes:
+    """A running broker is told paths by its clients: a pipe or a device must not hold it up."""
+    status = os.stat(path)  # noqa: PTH116  # importing pathlib costs 4 ms of a start
+    if not stat.S_ISREG(status.st_mode) or status.st_size > _STORE_MAX_BYTES:
+        raise StoreError(f"it is not a file of at most {_STORE_MAX_BYTES >> 20} MiB")
+    with open(path, "rb") as file:  # noqa: PTH123  # the same
+        return file.read(_STORE_MAX_BYTES)
+
+
+@contextmanager
+def _reading(name: str) -> Iterator[None]:
+    try:
+        yield
+    except DerError as error:
+        raise SecurityConfigError(f"{name}: it is damaged: {error}") from None
+    except OSError as error:
+        raise SecurityConfigError(f"{name}: {error.strerror}") from None
+    except ValueError as error:  # a StoreError, or what is no path
+        raise SecurityConfigError(f"{name}: {error}") from None
+
+
+@contextmanager
+def _as_path(content: bytes) -> Iterator[str]:
+    """`ssl` takes keys only by their path: this one is a pipe's, whose content is in memory."""
+    reading, writing = os.pipe()
+    try:
+        with os.fdopen(writing, "wb", buffering=0) as pipe:
+            os.set_blocking(writing, False)
+            if pipe.write(content) != len(content):
+                raise StoreError("its chain of certificates is too long")
+        yield f"/dev/fd/{reading}"
+    finally:
+        os.close(reading)
+
+
+def _why_not_loaded(entry: KeyEntry, error: Exception) -> str:
+    """Of a key from a pipe `ssl` reports no more than that it could not seek."""
+    if reason := getattr(error, "reason", None):
+        return f"OpenSSL refuses it: {reason}"
+    mismatch = f"its key does not belong to its first certificate, {entry.chain[0].subject}"
+    if b"ENCRYPTED" in entry.key_pem:
+        return f"ssl.key.password is wrong or missing, or {mismatch}"
+    return mismatch

@@ -1,0 +1,88 @@
+"""Versions of TLS and cipher suites, from Java's names (which are IANA's) to OpenSSL's."""
+
+import re
+import ssl
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from minikafka.server.security.errors import SecurityConfigError
+
+_VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
+#: old files name them; Java takes the names and speaks none of them
+_DISABLED_VERSIONS: Final = frozenset({"SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"})
+
+_OF_TLS_13: Final = frozenset(
+    {"TLS_AES_256_GCM_SHA384", "TLS_AES_128_GCM_SHA256", "TLS_CHACHA20_POLY1305_SHA256"}
+)
+_FORWARD_SECRET: Final = {
+    "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": "ECDHE-ECDSA-AES256-GCM-SHA384",
+    "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256": "ECDHE-ECDSA-AES128-GCM-SHA256",
+    "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256": "ECDHE-ECDSA-CHACHA20-POLY1305",
+    "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384": "ECDHE-RSA-AES256-GCM-SHA384",
+    "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256": "ECDHE-RSA-CHACHA20-POLY1305",
+    "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256": "ECDHE-RSA-AES128-GCM-SHA256",
+    "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA384": "ECDHE-ECDSA-AES256-SHA384",
+    "TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA384": "ECDHE-RSA-AES256-SHA384",
+    "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256": "ECDHE-ECDSA-AES128-SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256": "ECDHE-RSA-AES128-SHA256",
+    "TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA": "ECDHE-ECDSA-AES256-SHA",
+    "TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA": "ECDHE-RSA-AES256-SHA",
+    "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA": "ECDHE-ECDSA-AES128-SHA",
+    "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA": "ECDHE-RSA-AES128-SHA",
+}
+"""The default, in Java's order of preference."""
+_OF_TLS_12: Final = _FORWARD_SECRET | {
+    "TLS_RSA_WITH_AES_256_GCM_SHA384": "AES256-GCM-SHA384",
+    "TLS_RSA_WITH_AES_128_GCM_SHA256": "AES128-GCM-SHA256",
+    "TLS_RSA_WITH_AES_256_CBC_SHA256": "AES256-SHA256",
+    "TLS_RSA_WITH_AES_128_CBC_SHA256": "AES128-SHA256",
+    "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
+    "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
+}
+_JAVAS_FORM: Final = re.compile(r"(TLS|SSL)_\w+_WITH_\w+|TLS_EMPTY_RENEGOTIATION_INFO_SCSV")
+#: keys from 1024 bits on, as Java takes them
+_SECURITY_LEVEL: Final = "@SECLEVEL=1"
+
+
+class Suites(NamedTuple):
+    """What is offered. `remarks` tell the operator where that is not what the settings name."""
+
+    versions: tuple[ssl.TLSVersion, ...]
+    of_tls_12: tuple[str, ...]
+    remarks: tuple[str, ...]
+
+    def restrict(self, context: ssl.SSLContext) -> None:
+        """Let the context offer nothing else."""
+        context.minimum_version, context.maximum_version = min(self.versions), max(self.versions)
+        context.set_ciphers(":".join((*(self.of_tls_12 or ["HIGH"]), _SECURITY_LEVEL)))
+
+
+def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
+    """From `ssl.enabled.protocols` and `ssl.cipher.suites`; an empty list is the default.
+
+    A version for which no suite is named is not offered. Raises SecurityConfigError.
+    """
+    for name in protocols:
+        if name not in _VERSIONS and name not in _DISABLED_VERSIONS:
+            raise SecurityConfigError(f"ssl.enabled.protocols: {name} is not TLSv1.2 or TLSv1.3")
+    for name in suites:
+        if name not in _OF_TLS_13 and not _JAVAS_FORM.fullmatch(name):
+            raise SecurityConfigError(f"ssl.cipher.suites: {name} is not Java's name of a suite")
+    named = suites or (*_OF_TLS_13, *_FORWARD_SECRET)
+    of_tls_12 = tuple(_OF_TLS_12[name] for name in named if name in _OF_TLS_12)
+    of_tls_13 = _OF_TLS_13.intersection(named)
+    has_suites = {"TLSv1.2": bool(of_tls_12), "TLSv1.3": bool(of_tls_13)}
+    versions = tuple(_VERSIONS[name] for name in protocols or _VERSIONS if has_suites.get(name))
+    if not versions:
+        raise SecurityConfigError(
+            "ssl.enabled.protocols and ssl.cipher.suites leave no suite of TLSv1.2 or TLSv1.3"
+        )
+    remarks = []
+    if lacking := [name for name in named if name not in _OF_TLS_12 and name not in _OF_TLS_13]:
+        remarks.append(f"ssl.cipher.suites: not offered here: {', '.join(lacking)}")
+    if ssl.TLSVersion.TLSv1_3 in versions and of_tls_13 != _OF_TLS_13:
+        remarks.append(
+            "ssl.cipher.suites: Python cannot choose among the suites of TLSv1.3; also offered: "
+            + ", ".join(sorted(_OF_TLS_13 - of_tls_13))
+        )
+    return Suites(versions, of_tls_12, tuple(remarks))

@@ -1,0 +1,136 @@
+"""Settings that follow from others: a node without roles, two names of one key, keys left unset."""
+
+from typing import Any
+
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.keys.groups import CONSUMER_ASSIGNOR_CLASSES
+from minikafka.server.settings.keys.listeners import (
+    DEFAULT_PROTOCOL_MAP,
+    Listener,
+    listeners_text,
+    parse_protocol_map,
+)
+from minikafka.server.settings.keys.node import NodeSettings
+
+_MINUTE_MS = 60 * 1000
+_HOUR_MS = 60 * _MINUTE_MS
+
+
+def standalone(values: dict[str, str]) -> dict[str, str]:
+    """`values` completed to a node that is a broker, a controller and its quorum's only voter.
+
+    Its node id is 1 and clients find it at port 9092 of all interfaces, unless the values say
+    otherwise; the controller listens on a free port of the loopback interface.
+    """
+    names = values.get("controller.listener.names", "CONTROLLER")
+    controller = names.split(",")[0].strip().upper()
+    listeners = values.get("listeners", "PLAINTEXT://:9092")
+    protocols = values.get("listener.security.protocol.map", DEFAULT_PROTOCOL_MAP)
+    if controller not in {
+        word.partition("://")[0].strip().upper() for word in listeners.split(",")
+    }:
+        listeners = f"{listeners},{controller}://127.0.0.1:0"
+    if controller not in {word.partition(":")[0].strip().upper() for word in protocols.split(",")}:
+        protocols = f"{protocols},{controller}:PLAINTEXT"
+    node_id = values.get("node.id", values.get("broker.id", "1")).strip()
+    return {
+        "node.id": node_id,
+        "controller.quorum.voters": f"{node_id}@localhost:0",
+        **values,
+        "process.roles": "broker,controller",
+        "controller.listener.names": names,
+        "listeners": listeners,
+        "listener.security.protocol.map": protocols,
+    }
+
+
+def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:
+    """`node.id` and `broker.id` are one number under two names; either gives the other."""
+    node_id, broker_id = values.get("node.id"), values.get("broker.id")
+    if node_id is None and broker_id is not None:
+        return {**values, "node.id": broker_id}
+    if broker_id is None and node_id is not None:
+        return {**values, "broker.id": node_id}
+    if broker_id is not None and broker_id.strip() != (node_id or "").strip():
+        raise SettingError(
+            "broker.id", broker_id, f"must be the same as node.id, which is {node_id}"
+        )
+    return values
+
+
+def fill_from_others(settings: NodeSettings) -> None:
+    """Give every `filled` setting its value."""
+    held = settings.__dict__
+    given = settings.originals
+    for key in ("process.roles", "node.id", "controller.listener.names"):
+        if key not in given:
+            text = f'Missing required configuration "{key}" which has no default value.'
+            raise SettingError(key, None, "a value", text)
+    names = held["controller_listener_names"]
+    held["controller_listener_names"] = tuple(name.upper() for name in names)
+    assignors = (CONSUMER_ASSIGNOR_CLASSES.get(n, n) for n in held["group_consumer_assignors"])
+    held["group_consumer_assignors"] = tuple(dict.fromkeys(assignors))
+    if held["log_dirs"] is None:
+        held["log_dirs"] = settings.log_dir
+    _fill_times(settings, held)
+    _fill_listeners(settings, held)
+
+
+def _fill_times(settings: NodeSettings, held: dict[str, Any]) -> None:
+    retention_ms = held["log_retention_ms"]
+    if retention_ms is None:
+        minutes = settings.log_retention_minutes
+        hours = settings.log_retention_hours
+        retention_ms = hours * _HOUR_MS if minutes is None else minutes * _MINUTE_MS
+    held["log_retention_ms"] = max(retention_ms, -1)
+    if held["log_roll_ms"] is None:
+        held["log_roll_ms"] = settings.log_roll_hours * _HOUR_MS
+    if held["log_roll_jitter_ms"] is None:
+        held["log_roll_jitter_ms"] = settings.log_roll_jitter_hours * _HOUR_MS
+    if held["log_flush_interval_ms"] is None:
+        held["log_flush_interval_ms"] = settings.log_flush_scheduler_interval_ms
+
+
+def _fill_listeners(settings: NodeSettings, held: dict[str, Any]) -> None:
+    protocols = security_protocols(settings)
+    held["listeners"] = _with_protocols("listeners", settings.listeners, protocols)
+    held["advertised_listeners"] = _with_protocols(
+        "advertised.listeners", held["advertised_listeners"] or (), protocols
+    )
+    name = held["inter_broker_listener_name"]
+    if name is None:
+        held["inter_broker_listener_name"] = settings.security_inter_broker_protocol
+        return
+    if "security.inter.broker.protocol" in settings.originals:
+        text = "may not be set together with security.inter.broker.protocol"
+        raise SettingError("inter.broker.listener.name", name, text)
+    held["inter_broker_listener_name"] = name.upper()
+    if name.upper() not in protocols:
+        raise SettingError(
+            "inter.broker.listener.name", name, "is not found in listener.security.protocol.map"
+        )
+
+
+def security_protocols(settings: NodeSettings) -> dict[str, str]:
+    """Listener name → security protocol.
+
+    Controller listeners that nobody mapped are plaintext, but only while the map is the default
+    and no listener is called by another protocol: nobody shall talk in clear by mistake.
+    """
+    protocols = parse_protocol_map(settings.listener_security_protocol_map)
+    names = {*settings.controller_listener_names, *(each.name for each in settings.listeners)}
+    is_mapped = "listener.security.protocol.map" in settings.originals
+    if not is_mapped and not names & {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}:
+        for name in settings.controller_listener_names:
+            protocols.setdefault(name, "PLAINTEXT")
+    return protocols
+
+
+def _with_protocols(
+    key: str, listeners: tuple[Listener, ...], protocols: dict[str, str]
+) -> tuple[Listener, ...]:
+    for listener in listeners:
+        if listener.name not in protocols:
+            text = f"No security protocol defined for listener {listener.name}"
+            raise SettingError(key, listeners_text(listeners), text)
+    return tuple(each._replace(security_protocol=protocols[each.name]) for each in listeners)

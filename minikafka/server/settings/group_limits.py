@@ -1,0 +1,54 @@
+"""Limits between the settings of groups: a default must lie within what single groups may have.
+
+The rules and their order are those of Kafka's own start.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from minikafka.server.settings.declare import SettingError
+
+_BOUNDED = {
+    "consumer": ("heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
+    "share": (
+        "heartbeat.interval.ms",
+        "session.timeout.ms",
+        "assignment.interval.ms",
+        "delivery.count.limit",
+        "partition.max.record.locks",
+        "record.lock.duration.ms",
+    ),
+    "streams": ("heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
+}
+"""By kind of group: what has a `group.KIND.min.…` and a `group.KIND.max.…` beside it."""
+
+
+def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) -> None:
+    """SettingError when settings of groups contradict each other; the defaults do not.
+
+    `given` has the keys that were set, `value` tells that of any key.
+    """
+    for kind, bounded in _BOUNDED.items():
+        prefix = f"group.{kind}."
+        if any(key.startswith(prefix) for key in given):
+            for smaller, larger, may_be_equal in _ordered(prefix, bounded):
+                low, high = value(smaller), value(larger)
+                if low > high or (low == high and not may_be_equal):
+                    word = "at most" if may_be_equal else "less than"
+                    raise SettingError(
+                        smaller, str(low), f"must be {word} {larger}, which is {high}"
+                    )
+
+
+def _ordered(prefix: str, bounded: Iterable[str]) -> Iterable[tuple[str, str, bool]]:
+    """(smaller, larger, whether they may be equal)"""
+    for name in bounded:
+        lowest, highest = f"{prefix}min.{name}", f"{prefix}max.{name}"
+        yield lowest, highest, True
+        yield lowest, prefix + name, True
+        yield prefix + name, highest, True
+    yield f"{prefix}heartbeat.interval.ms", f"{prefix}session.timeout.ms", False
+    if prefix == "group.share.":
+        yield f"{prefix}max.size", f"{prefix}max.share.sessions", True
+    if prefix == "group.streams.":
+        yield f"{prefix}num.standby.replicas", f"{prefix}max.standby.replicas", True

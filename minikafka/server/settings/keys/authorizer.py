@@ -1,0 +1,53 @@
+"""Whether requests are judged by ACLs, and who stands above them (KIP-801)."""
+
+from typing import Final
+
+from minikafka.server.settings.declare import Declared, SettingError, setting
+from minikafka.server.settings.kinds import BOOLEAN, STRING
+
+STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+
+class AuthorizerSettings(Declared):
+    """They should be the same on all nodes of a cluster."""
+
+    authorizer_class_name = setting(
+        "authorizer.class.name",
+        "",
+        kind=STRING,
+        doc=f"{STANDARD_AUTHORIZER}: every request needs its rights. Empty: everybody may do "
+        "everything. Any other class ends the start.",
+    )
+    super_users = setting(
+        "super.users",
+        "",
+        kind=STRING,
+        internal=True,
+        doc="Principals that the authorizer never refuses, separated by semicolons: "
+        "User:admin;User:broker. The nodes' own belong here.",
+    )
+    allow_everyone_if_no_acl_found = setting(
+        "allow.everyone.if.no.acl.found",
+        False,
+        kind=BOOLEAN,
+        internal=True,
+        doc="Open to everybody the resources to which no ACL applies, whomever it names.",
+    )
+
+
+def super_users(settings: AuthorizerSettings) -> frozenset[str]:
+    """Each as `User:name`. Commas do not separate, for the names of certificates have them."""
+    return frozenset(each.strip() for each in settings.super_users.split(";")) - {""}
+
+
+def require_known_authorizer(settings: AuthorizerSettings) -> None:
+    """SettingError for what a node must not start with. As in Kafka, tools may read such a file."""
+    name = settings.authorizer_class_name
+    if not name:
+        return
+    if name != STANDARD_AUTHORIZER:
+        reason = f"Java classes cannot be loaded here; the one authorizer is {STANDARD_AUTHORIZER}"
+        raise SettingError("authorizer.class.name", name, reason)
+    for user in sorted(super_users(settings)):
+        if ":" not in user:
+            raise SettingError("super.users", user, f"a principal has a type, as in User:{user}")

@@ -1,0 +1,221 @@
+"""The keys of SASL and of delegation tokens, and the Java classes that settings may name.
+
+Each `sasl.…` key may have the prefix `listener.name.NAME.` or `listener.name.NAME.MECHANISM.`.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from minikafka.server.settings.declare import Declared, SettingError, optional, setting
+from minikafka.server.settings.kinds import CLASS, INT, LIST, LONG, PASSWORD, STRING
+
+JAVA_PACKAGE: Final = "org.apache.kafka.common.security."
+JWT_VALIDATOR: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerValidatorCallbackHandler"
+JWT_RETRIEVER: Final = JAVA_PACKAGE + "oauthbearer.OAuthBearerLoginCallbackHandler"
+_ALLOWED_URLS: Final = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+_URL_KEYS: Final = {
+    JWT_VALIDATOR: "sasl.oauthbearer.jwks.endpoint.url",
+    JWT_RETRIEVER: "sasl.oauthbearer.token.endpoint.url",
+}
+
+#: by key, Kafka's own classes whose work is done here; the package is left out
+_KNOWN_CLASSES: Final = {
+    "principal.builder.class": ("authenticator.DefaultKafkaPrincipalBuilder",),
+    "sasl.server.callback.handler.class": (
+        "plain.internals.PlainServerCallbackHandler",
+        "oauthbearer.OAuthBearerValidatorCallbackHandler",
+        "oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler",
+    ),
+    "sasl.login.callback.handler.class": (
+        "oauthbearer.OAuthBearerLoginCallbackHandler",
+        "oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler",
+    ),
+    "sasl.client.callback.handler.class": (
+        "authenticator.SaslClientCallbackHandler",
+        "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
+    ),
+    "sasl.login.class": (
+        "authenticator.DefaultLogin",
+        "oauthbearer.internals.OAuthBearerRefreshingLogin",
+    ),
+    "sasl.oauthbearer.jwt.validator.class": (
+        "oauthbearer.DefaultJwtValidator",
+        "oauthbearer.BrokerJwtValidator",
+    ),
+    "sasl.oauthbearer.jwt.retriever.class": (
+        "oauthbearer.DefaultJwtRetriever",
+        "oauthbearer.ClientCredentialsJwtRetriever",
+        "oauthbearer.FileJwtRetriever",
+    ),
+}
+
+
+def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
+    """SettingError for a class that would decide who gets in, and that is not known here."""
+    known = [JAVA_PACKAGE + short for short in _KNOWN_CLASSES.get(unprefixed_key, ())]
+    if known and name not in known:
+        reason = f"Java classes cannot be loaded here. Built in: {', '.join(known)}"
+        raise SettingError(key, str(name), reason)
+
+
+def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
+    """What `KAFKA_OPTS` sets by `-Dname=value`; Kafka's scripts split it at blanks."""
+    words = (word.strip("\"'") for word in environ.get("KAFKA_OPTS", "").split())
+    pairs = (word[2:].partition("=") for word in words if word.startswith("-D"))
+    return {name: value.strip("\"'") for name, _, value in pairs}
+
+
+def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str]) -> None:
+    """SettingError for the address of an OAuth provider that `KAFKA_OPTS` does not allow."""
+    classes = {value.strip() for value in values.values()}
+    used = tuple(key for name, key in _URL_KEYS.items() if name in classes)
+    allowed = properties.get(_ALLOWED_URLS, "").split(",")
+    for key, url in values.items():
+        if key.endswith(used) and url.strip() not in allowed:
+            raise SettingError(key, url, f"Allow it by -D{_ALLOWED_URLS}=URL in KAFKA_OPTS")
+
+
+class SaslSettings(Declared):
+    """Who may log in and how, and how this node logs in to others."""
+
+    sasl_enabled_mechanisms = setting(
+        "sasl.enabled.mechanisms",
+        ("GSSAPI",),
+        kind=LIST,
+        dynamic="per-broker",
+        doc="What a SASL listener offers: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. "
+        "GSSAPI is not supported.",
+    )
+    sasl_mechanism_inter_broker_protocol = setting(
+        "sasl.mechanism.inter.broker.protocol",
+        "GSSAPI",
+        kind=STRING,
+        dynamic="per-broker",
+        doc="The mechanism by which this broker logs in to the others.",
+    )
+    sasl_mechanism_controller_protocol = setting(
+        "sasl.mechanism.controller.protocol",
+        "GSSAPI",
+        kind=STRING,
+        doc="The mechanism by which this node logs in to controllers.",
+    )
+    sasl_jaas_config = optional(
+        "sasl.jaas.config",
+        kind=PASSWORD,
+        sensitive=True,
+        dynamic="per-broker",
+        doc="The JAAS entry of a listener's mechanism; only with the prefix "
+        "listener.name.NAME.MECHANISM. It goes before the file that KAFKA_OPTS names.",
+    )
+    sasl_server_max_receive_size = setting(
+        "sasl.server.max.receive.size",
+        524288,
+        kind=INT,
+        doc="The largest request of a login, in bytes.",
+    )
+    sasl_server_callback_handler_class = optional(
+        "sasl.server.callback.handler.class",
+        kind=CLASS,
+        doc="Kafka's OAuthBearerValidatorCallbackHandler has signed tokens checked; only with the "
+        "prefix listener.name.NAME.oauthbearer.",
+    )
+    sasl_login_callback_handler_class = optional(
+        "sasl.login.callback.handler.class",
+        kind=CLASS,
+        doc="With Kafka's OAuthBearerLoginCallbackHandler this node gets its own tokens from the "
+        "token endpoint; only with the prefix listener.name.NAME.oauthbearer.",
+    )
+    sasl_oauthbearer_jwks_endpoint_url = optional(
+        "sasl.oauthbearer.jwks.endpoint.url",
+        kind=STRING,
+        doc="Where the keys that verify tokens are: http:, https: or file:.",
+    )
+    sasl_oauthbearer_jwks_endpoint_refresh_ms = setting(
+        "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+        3600000,
+        kind=LONG,
+        doc="How often those keys are fetched anew.",
+    )
+    sasl_oauthbearer_jwks_endpoint_retry_backoff_ms = setting(
+        "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
+        100,
+        kind=LONG,
+        doc="The first pause between attempts to fetch them; each further one is twice as long.",
+    )
+    sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms = setting(
+        "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+        10000,
+        kind=LONG,
+        doc="For how long the attempts to fetch them go on.",
+    )
+    sasl_oauthbearer_clock_skew_seconds = setting(
+        "sasl.oauthbearer.clock.skew.seconds",
+        30,
+        kind=INT,
+        doc="By how much the OAuth provider's clock may differ.",
+    )
+    sasl_oauthbearer_expected_audience = setting(
+        "sasl.oauthbearer.expected.audience",
+        (),
+        kind=LIST,
+        doc="A token must be made for one of these audiences. Empty: it must name none.",
+    )
+    sasl_oauthbearer_expected_issuer = optional(
+        "sasl.oauthbearer.expected.issuer",
+        kind=STRING,
+        doc="A token must be issued by this issuer. Unset: any.",
+    )
+    sasl_oauthbearer_sub_claim_name = setting(
+        "sasl.oauthbearer.sub.claim.name",
+        "sub",
+        kind=STRING,
+        doc="The claim that holds the user's name.",
+    )
+    sasl_oauthbearer_token_endpoint_url = optional(
+        "sasl.oauthbearer.token.endpoint.url",
+        kind=STRING,
+        doc="Where this node gets its own tokens: http:, https: or file:.",
+    )
+    sasl_oauthbearer_client_credentials_client_id = optional(
+        "sasl.oauthbearer.client.credentials.client.id",
+        kind=STRING,
+        doc="This node's client id at the token endpoint. Unset: clientId of the JAAS entry.",
+    )
+    sasl_oauthbearer_client_credentials_client_secret = optional(
+        "sasl.oauthbearer.client.credentials.client.secret",
+        kind=PASSWORD,
+        sensitive=True,
+        doc="Its secret. Unset: clientSecret of the JAAS entry.",
+    )
+    sasl_oauthbearer_scope = optional(
+        "sasl.oauthbearer.scope",
+        kind=STRING,
+        doc="The scope that this node asks for. Unset: scope of the JAAS entry.",
+    )
+    delegation_token_secret_key = optional(
+        "delegation.token.secret.key",
+        kind=PASSWORD,
+        sensitive=True,
+        doc="The secret that signs delegation tokens, the same on all nodes. Unset: no tokens.",
+    )
+    delegation_token_max_lifetime_ms = setting(
+        "delegation.token.max.lifetime.ms",
+        604800000,
+        kind=LONG,
+        at_least=1,
+        doc="A delegation token cannot be renewed beyond this age.",
+    )
+    delegation_token_expiry_time_ms = setting(
+        "delegation.token.expiry.time.ms",
+        86400000,
+        kind=LONG,
+        at_least=1,
+        doc="A delegation token is valid for this long unless it is renewed.",
+    )
+    delegation_token_expiry_check_interval_ms = setting(
+        "delegation.token.expiry.check.interval.ms",
+        3600000,
+        kind=LONG,
+        at_least=1,
+        doc="How often expired delegation tokens are removed.",
+    )

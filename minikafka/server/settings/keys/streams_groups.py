@@ -1,0 +1,101 @@
+"""Streams groups (KIP-1071): members and standby tasks."""
+
+from minikafka.server.settings.declare import Declared, setting
+from minikafka.server.settings.kinds import INT, INT_MAX
+
+
+class StreamsGroupSettings(Declared):
+    """The defaults of streams groups, and the limits of their own configs."""
+
+    group_streams_session_timeout_ms = setting(
+        "group.streams.session.timeout.ms",
+        45000,
+        kind=INT,
+        at_least=1,
+        doc="A streams member that was not heard of for this long is removed.",
+    )
+    group_streams_min_session_timeout_ms = setting(
+        "group.streams.min.session.timeout.ms",
+        45000,
+        kind=INT,
+        at_least=1,
+        doc="The lowest streams.session.timeout.ms of a group.",
+    )
+    group_streams_max_session_timeout_ms = setting(
+        "group.streams.max.session.timeout.ms",
+        60000,
+        kind=INT,
+        at_least=1,
+        doc="The highest streams.session.timeout.ms of a group.",
+    )
+    group_streams_heartbeat_interval_ms = setting(
+        "group.streams.heartbeat.interval.ms",
+        5000,
+        kind=INT,
+        at_least=1,
+        doc="How often a streams member is told to heartbeat.",
+    )
+    group_streams_min_heartbeat_interval_ms = setting(
+        "group.streams.min.heartbeat.interval.ms",
+        5000,
+        kind=INT,
+        at_least=1,
+        doc="The lowest streams.heartbeat.interval.ms of a group.",
+    )
+    group_streams_max_heartbeat_interval_ms = setting(
+        "group.streams.max.heartbeat.interval.ms",
+        15000,
+        kind=INT,
+        at_least=1,
+        doc="The highest streams.heartbeat.interval.ms of a group.",
+    )
+    group_streams_assignment_interval_ms = setting(
+        "group.streams.assignment.interval.ms",
+        1000,
+        kind=INT,
+        at_least=0,
+        dynamic="cluster-wide",
+        doc="The shortest time between two assignments of a streams group.",
+    )
+    group_streams_min_assignment_interval_ms = setting(
+        "group.streams.min.assignment.interval.ms",
+        0,
+        kind=INT,
+        at_least=0,
+        doc="The lowest streams.assignment.interval.ms of a group.",
+    )
+    group_streams_max_assignment_interval_ms = setting(
+        "group.streams.max.assignment.interval.ms",
+        15000,
+        kind=INT,
+        at_least=0,
+        doc="The highest streams.assignment.interval.ms of a group.",
+    )
+    group_streams_initial_rebalance_delay_ms = setting(
+        "group.streams.initial.rebalance.delay.ms",
+        3000,
+        kind=INT,
+        at_least=0,
+        doc="How long the first rebalance of a streams group waits for more members.",
+    )
+    group_streams_max_size = setting(
+        "group.streams.max.size",
+        INT_MAX,
+        kind=INT,
+        at_least=1,
+        doc="Members of a streams group.",
+    )
+    group_streams_num_standby_replicas = setting(
+        "group.streams.num.standby.replicas",
+        0,
+        kind=INT,
+        at_least=0,
+        doc="Standby copies of each task.",
+    )
+    group_streams_max_standby_replicas = setting(
+        "group.streams.max.standby.replicas",
+        2,
+        kind=INT,
+        at_least=0,
+        doc="The highest streams.num.standby.replicas of a group.",
+    )

@@ -1,0 +1,145 @@
+"""Asking a controller that is in another process, and finding it again when it moves."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+from harness.listening_controller import ControllerStage
+
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest
+from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from minikafka.protocol.messages.describe_quorum import (
+    DescribeQuorumRequest,
+    DescribeQuorumRequestPartitionData,
+    DescribeQuorumRequestTopicData,
+)
+from minikafka.protocol.principal import ANONYMOUS
+from minikafka.runtime.tasks import yield_to_loop
+from minikafka.server.security.authorizer.caller import Caller
+
+SCHEMA_VERSION = 7
+CLIENT = Caller(ANONYMOUS, "192.0.2.9", None)
+
+
+def creation(name: str, **fields: Any) -> CreateTopicsRequest:
+    topic = CreatableTopic(name=name, num_partitions=1, replication_factor=1)
+    return CreateTopicsRequest(topics=[topic], **fields)
+
+
+@pytest.fixture
+async def stage(make_node: Any) -> AsyncIterator[ControllerStage]:
+    node = await make_node()
+    await node.register()
+    stage = await ControllerStage(node).start()
+    yield stage
+    await stage.stop()
+
+
+@pytest.mark.parametrize(
+    "client_host", [None, CLIENT.host, "::1", "::ffff:192.0.2.9", "fe80::1%lo"]
+)
+async def test_a_topic_is_created_from_elsewhere(
+    stage: ControllerStage, client_host: str | None
+) -> None:
+    stage.known.learn(1, stage.port)
+    caller = Caller(ANONYMOUS, client_host, None) if client_host else None
+    for expected in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
+        answer: Any = await stage.to_controller.handle(
+            creation("orders"), SCHEMA_VERSION, "c", caller
+        )
+        assert answer.topics[0].error_code == expected
+    assert "orders" in stage.node.quorum.image.topics
+
+
+async def test_the_quorum_is_described_from_elsewhere(stage: ControllerStage) -> None:
+    stage.known.learn(1, stage.port)
+    partition = DescribeQuorumRequestPartitionData(partition_index=0)
+    topic = DescribeQuorumRequestTopicData(topic_name="__cluster_metadata", partitions=[partition])
+    answer: Any = await stage.to_controller.handle(
+        DescribeQuorumRequest(topics=[topic]), 2, "c", CLIENT
+    )
+    assert answer.topics[0].partitions[0].leader_id == 1
+
+
+async def test_a_refusal_is_raised_as_if_it_were_decided_here(stage: ControllerStage) -> None:
+    stage.known.learn(1, stage.port)
+    request = AllocateProducerIdsRequest(broker_id=1, broker_epoch=77)
+    with pytest.raises(KafkaError) as refused:
+        await stage.to_controller.handle(request, 0, None)
+    assert refused.value.code is ErrorCode.STALE_BROKER_EPOCH
+
+
+async def test_who_asks_before_there_is_a_controller_waits_for_it(stage: ControllerStage) -> None:
+    asked = asyncio.ensure_future(stage.to_controller.handle(creation("orders"), 7, "c", CLIENT))
+    await yield_to_loop()
+    assert not asked.done()
+    stage.known.learn(1, stage.port)
+    answer: Any = await asked
+    assert answer.topics[0].error_code == 0
+
+
+async def test_what_is_in_flight_when_the_controller_moves_is_asked_again(
+    stage: ControllerStage,
+) -> None:
+    """The first answer never comes: it is not waited for once somebody else leads."""
+    stage.known.learn(1, stage.port)
+    stage.node.disk.flush_asked.clear()
+    stage.node.disk.let_flush.clear()
+    asked = asyncio.ensure_future(stage.to_controller.handle(creation("orders"), 7, "c", CLIENT))
+    await stage.node.disk.flush_asked.wait()
+    stage.known.learn(1, stage.port)
+    stage.node.disk.let_flush.set()
+    answer: Any = await asked
+    assert answer.topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+
+
+async def test_a_controller_that_died_before_it_took_the_connection_is_not_waited_for(
+    stage: ControllerStage,
+) -> None:
+    """As one whose machine has lost its power: it neither answers nor refuses."""
+    reached, release = asyncio.Event(), asyncio.Event()
+
+    async def say_nothing(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        reached.set()
+        await release.wait()
+        writer.close()
+
+    async with await asyncio.start_server(say_nothing, "127.0.0.1", 0) as silent:
+        stage.known.learn(2, silent.sockets[0].getsockname()[1])
+        request = creation("orders", timeout_ms=10_000)
+        asked = asyncio.ensure_future(stage.to_controller.handle(request, 7, "c", CLIENT))
+        await reached.wait()
+        stage.known.learn(1, stage.port)
+        answer: Any = await asked
+        release.set()
+    assert answer.topics[0].error_code == 0
+
+
+async def test_a_controller_that_is_not_active_is_asked_until_the_time_is_over(
+    stage: ControllerStage,
+) -> None:
+    await stage.node.quorum.stop()
+    stage.known.learn(1, stage.port)
+    for caller in (None, CLIENT):
+        with pytest.raises(KafkaError) as over:
+            await stage.to_controller.handle(creation("orders", timeout_ms=100), 7, "c", caller)
+        assert over.value.code is ErrorCode.REQUEST_TIMED_OUT
+
+
+async def test_without_any_controller_the_time_is_over_as_well(stage: ControllerStage) -> None:
+    with pytest.raises(KafkaError) as over:
+        await stage.to_controller.handle(creation("orders", timeout_ms=100), 7, "c", CLIENT)
+    assert over.value.code is ErrorCode.REQUEST_TIMED_OUT
+
+
+async def test_who_waits_when_the_node_stops_is_told(stage: ControllerStage) -> None:
+    asked = asyncio.ensure_future(stage.to_controller.handle(creation("orders"), 7, "c", CLIENT))
+    await yield_to_loop()
+    stage.to_controller.close()
+    with pytest.raises(KafkaError) as stopped:
+        await asked
+    assert stopped.value.code is ErrorCode.NOT_CONTROLLER

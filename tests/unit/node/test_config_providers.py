@@ -1,0 +1,94 @@
+"""`${…}` in values. What is expected was measured on Kafka 4.3's KafkaConfig."""
+
+from pathlib import Path
+
+import pytest
+
+from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.describe import describe_broker
+
+PACKAGE = "org.apache.kafka.common.config.provider."
+PROVIDERS = {
+    "config.providers": "env,file,dir",
+    "config.providers.env.class": f"{PACKAGE}EnvVarConfigProvider",
+    "config.providers.file.class": f"{PACKAGE}FileConfigProvider",
+    "config.providers.dir.class": f"{PACKAGE}DirectoryConfigProvider",
+}
+
+
+@pytest.fixture
+def secrets(tmp_path: Path) -> Path:
+    (tmp_path / "some").mkdir()
+    (tmp_path / "some" / "rack").write_text("from-directory\n")
+    (tmp_path / "some.properties").write_text("rack=from-file\nopen=${env:RACK}")
+    return tmp_path
+
+
+def loaded(rack: str, **params: str) -> Loaded:
+    given = {f"config.providers.{key}": value for key, value in params.items()}
+    return load({**PROVIDERS, **given, "broker.rack": rack}, environ={"RACK": "from-environment"})
+
+
+@pytest.mark.parametrize(
+    ("written", "expected"),
+    [
+        ("${env:RACK}", "from-environment"),
+        ("a ${env:RACK} ${env:NOPE} b", "a from-environment ${env:NOPE} b"),
+        ("${file:DIR/some.properties:rack}", "from-file"),
+        ("${file:DIR/some.properties:nope}", "${file:DIR/some.properties:nope}"),
+        ("${file:DIR/some.properties:open}", "${env:RACK}"),
+        ("${dir:DIR/some:rack}", "from-directory\n"),
+        ("${dir:DIR/some:nope}", "${dir:DIR/some:nope}"),
+        ("${dir:DIR/some:../some.properties}", "${dir:DIR/some:../some.properties}"),
+        ("${dir:/nope:rack}", "${dir:/nope:rack}"),
+        ("${vault:a:b}", "${vault:a:b}"),
+    ],
+)
+def test_references(secrets: Path, written: str, expected: str) -> None:
+    values = loaded(written.replace("DIR", str(secrets))).values
+    assert values["broker.rack"] == expected.replace("DIR", str(secrets))
+
+
+def test_without_providers_nothing_is_put_in() -> None:
+    for given in ({}, {"config.providers": "env"}):
+        values = load({"broker.rack": "${env:HOME}", **given}, environ={"HOME": "/"}).values
+        assert values["broker.rack"] == "${env:HOME}"
+
+
+def test_what_a_provider_may_read(secrets: Path) -> None:
+    reference = f"${{file:{secrets}/some/../some.properties:rack}}"
+    inner = {"file.param.allowed.paths": f"{secrets}/some"}
+    assert loaded(reference, **inner).values["broker.rack"] == reference
+    outer = {"file.param.allowed.paths": f"/usr,{secrets}"}
+    assert loaded(reference, **outer).values["broker.rack"] == "from-file"
+    for pattern, expected in (("RA", "${env:RACK}"), ("R.*", "from-environment")):
+        values = loaded("${env:RACK}", **{"env.param.allowlist.pattern": pattern}).values
+        assert values["broker.rack"] == expected
+
+
+@pytest.mark.parametrize(
+    ("rack", "params", "cause"),
+    [
+        ("", {"file.param.allowed.paths": "relative"}, "absolute"),
+        ("", {"dir.param.allowed.paths": "/nope"}, "exists"),
+        ("", {"env.param.allowlist.pattern": "["}, "regular expression"),
+        ("${env:a:RACK}", {}, "no path"),
+        ("${env:RACK}", {"env.class": "com.example.Vault"}, "Java classes cannot be loaded"),
+    ],
+)
+def test_refusals(rack: str, params: dict[str, str], cause: str) -> None:
+    with pytest.raises(SettingError, match=cause):
+        loaded(rack, **params)
+
+
+def test_secrets_are_neither_described_nor_in_messages() -> None:
+    environ = {"PASSWORD": "hunter2"}
+    found = load({**PROVIDERS, "ssl.key.password": "${env:PASSWORD}"}, environ=environ)
+    assert found.values["ssl.key.password"] == "hunter2"
+    assert "hunter2" not in str(describe_broker(found.settings()))
+    wrong = load({**PROVIDERS, "num.partitions": "${env:PASSWORD}"}, environ=environ)
+    with pytest.raises(SettingError) as refused:
+        wrong.settings()
+    assert "hunter2" not in str(refused.value)
+    assert "${env:PASSWORD}" in str(refused.value)

@@ -1,0 +1,99 @@
+from pathlib import Path
+
+import pytest
+
+from minikafka.server.node.configuration import load, parse_overrides
+from minikafka.server.node.configuration_files import read_properties
+from minikafka.server.settings.properties import PropertiesError
+from minikafka.server.settings.text_file import TextFileError
+
+SAVED = "log.dirs=/data/z\u00fcrich\nnode.id=7\n"
+
+
+def test_overrides() -> None:
+    assert parse_overrides(["a=b=c", " d = e", "f="]) == {"a": "b=c", "d": " e", "f": ""}
+    for wrong in ("a", "=b"):
+        with pytest.raises(PropertiesError, match="key=value"):
+            parse_overrides([wrong])
+
+
+def test_later_sources_win() -> None:
+    loaded = load(
+        {"num.partitions": "2", "log.dirs": "/file", "broker.rack": "file"},
+        ["broker.rack=override"],
+        {"KAFKA_LOG_DIRS": "/environment", "KAFKA_BROKER_RACK": "environment"},
+        {"num.partitions": "1", "node.id": "5"},
+    )
+    assert loaded.values == {
+        "num.partitions": "2",
+        "log.dirs": "/environment",
+        "broker.rack": "override",
+        "node.id": "5",
+    }
+    assert loaded.unknown == []
+
+
+def test_unknown_keys_of_all_sources_are_told_once() -> None:
+    loaded = load(
+        {"num.partition": "2", "foo.bar.baz": "1"},
+        ["num.partition=3"],
+        {"KAFKA_LOG_RETENTON_MS": "5", "KAFKA_HOME": "/opt", "HOME": "/root"},
+    )
+    assert loaded.unknown == [
+        ("num.partition", "num.partitions"),
+        ("foo.bar.baz", None),
+        ("KAFKA_LOG_RETENTON_MS", "log.retention.ms"),
+    ]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        SAVED.encode(),
+        SAVED.encode("latin-1"),
+        SAVED.encode("utf-8-sig"),
+        SAVED.encode("utf-16"),
+        SAVED.encode("utf-16-le"),
+        SAVED.encode("utf-16-be"),
+        b"\xfe\xff" + SAVED.encode("utf-16-be"),
+        SAVED.encode("utf-32"),
+        SAVED.encode("utf-32-be"),
+        SAVED.replace("\n", "\r\n").encode("utf-16"),
+        SAVED.replace("\n", "\r").encode(),
+        SAVED.encode() + b"\x1a",
+        b"# Kafka\x92s own\n" + SAVED.encode("latin-1"),
+    ],
+)
+def test_a_file_means_the_same_however_it_was_saved(tmp_path: Path, content: bytes) -> None:
+    path = tmp_path / "server.properties"
+    path.write_bytes(content)
+    assert read_properties(str(path)) == {"log.dirs": "/data/z\u00fcrich", "node.id": "7"}
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        ("log.dirs=/data/z\u00fcrich".encode("cp437"), "control character"),
+        ("log.dirs=/data/z\u00fcrich".encode("mac-roman"), "control character"),
+        (SAVED.encode("utf-16")[:-1], "damaged"),
+        (b"node.id=7\n" + SAVED.encode("utf-16-le"), "line 2 holds a NUL"),
+        (b'"log.dirs=/data"', "write log.dirs"),
+        (b'{"log.dirs": "/data"}', "write log.dirs"),
+        ("\u00a0log.dirs=/data".encode(), "write log.dirs"),
+        ("\u200blog.dirs=/data".encode(), "write log.dirs"),
+    ],
+)
+def test_what_cannot_be_read_is_refused_with_its_cause(
+    tmp_path: Path, content: bytes, cause: str
+) -> None:
+    path = tmp_path / "server.properties"
+    path.write_bytes(content)
+    with pytest.raises(TextFileError, match=f"server.properties: .*{cause}"):
+        read_properties(str(path))
+
+
+def test_an_empty_file_starts_no_node_on_defaults() -> None:
+    with pytest.raises(PropertiesError, match="sets nothing"):
+        load({})
+    assert load({}, ["node.id=3"]).values == {"node.id": "3"}
+    assert load(None).values == {}
