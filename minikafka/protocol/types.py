@@ -80,6 +80,7 @@ Uuid: TypeAlias = UUID
 Buffer: TypeAlias = bytes | bytearray | memoryview
 # Record batches, never looked into here. Decoding gives a memoryview of the input, without a copy.
 Records: TypeAlias = "Buffer | Region"
+TopicPartition: TypeAlias = tuple[str, int]
 
 ZERO_UUID: Final = UUID(int=0)
 

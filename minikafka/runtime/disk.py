@@ -14,7 +14,7 @@ says so: whoever sends the region must give up.
 from collections.abc import Sequence
 from typing import Protocol
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 
 
 class Pinnable(Protocol):

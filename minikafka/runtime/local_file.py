@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from operator import attrgetter
 from typing import TypeVar
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.fsync import sync_data, sync_if_there

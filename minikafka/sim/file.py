@@ -3,7 +3,7 @@
 import errno
 from collections.abc import Iterator, Sequence
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.sim.device import SimDevice
 from minikafka.sim.disk_thread import DiskThread

@@ -8,7 +8,7 @@ the journal (`names`). A loss of power makes one image of two.
 from collections.abc import Callable
 from typing import Final, Literal
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 
 PAGE: Final = 4096
 SECTOR: Final = 512

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from simulation.mutant import Mutant, Plant
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.server.log import batches, log_loader, recovery
 from minikafka.server.log.producers.state import ProducerStates
 from minikafka.server.log.unflushed_files import UnflushedFiles

@@ -3,9 +3,9 @@
 Segment, indexes, leader epochs and producer state follow each batch in the same turn of the loop.
 """
 
+from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.runtime.buffers import Buffer
 from minikafka.server.log.batches import with_time
 from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, is_shortage
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from itertools import pairwise
 from uuid import UUID
 
-TopicPartition = tuple[str, int]
+from minikafka.protocol.types import TopicPartition
 
 RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 LOG_START_OFFSETS = "log-start-offset-checkpoint"

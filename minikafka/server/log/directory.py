@@ -12,13 +12,13 @@ from collections.abc import Callable, Mapping
 from random import Random
 from uuid import UUID
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk, Lock
 from minikafka.server.log.checkpoints import (
     CLEAN_SHUTDOWN,
     META_PROPERTIES,
     PARTITION_METADATA,
     MetaProperties,
-    TopicPartition,
     decode_clean_shutdown,
     encode_clean_shutdown,
     encode_partition_metadata,

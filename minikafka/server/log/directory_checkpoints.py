@@ -7,13 +7,9 @@ replication-offset-checkpoint       high watermarks
 
 from collections.abc import Iterable, Mapping
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
-from minikafka.server.log.checkpoints import (
-    HIGH_WATERMARKS,
-    LOG_START_OFFSETS,
-    RECOVERY_POINTS,
-    TopicPartition,
-)
+from minikafka.server.log.checkpoints import HIGH_WATERMARKS, LOG_START_OFFSETS, RECOVERY_POINTS
 from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.partition_log import PartitionLog
 

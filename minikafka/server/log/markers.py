@@ -1,10 +1,10 @@
 """End markers of transactions, as they lie in control batches."""
 
+from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader
 from minikafka.records.control import EndTransactionMarker, decode_end_transaction
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
-from minikafka.runtime.buffers import Buffer
 
 
 def read_marker(header: BatchHeader, batch: Buffer) -> EndTransactionMarker | None:

@@ -3,8 +3,9 @@
 import logging
 from collections.abc import Mapping
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
-from minikafka.server.log.checkpoints import TopicPartition, decode_offsets, offsets_template
+from minikafka.server.log.checkpoints import decode_offsets, offsets_template
 
 _LOG = logging.getLogger("minikafka.log")
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from random import Random
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import Disk
 from minikafka.server.log.appending import LogAppender
 from minikafka.server.log.log_loader import load

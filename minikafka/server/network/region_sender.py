@@ -29,7 +29,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, Protocol
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.network.limits import SendPath
 

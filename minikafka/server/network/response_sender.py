@@ -14,7 +14,7 @@ from socket import socket
 from struct import Struct
 from typing import Final
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import descriptor_shares
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.network.client_connection import ClientConnection

@@ -10,7 +10,7 @@ from minikafka.server.security.errors import HandshakeRefused, tls_reason
 
 if TYPE_CHECKING:
     from minikafka.protocol.principal import KafkaPrincipal
-    from minikafka.runtime.buffers import Buffer
+    from minikafka.protocol.types import Buffer
     from minikafka.server.security.tls.contexts import SslContexts
 
 PIECE_BYTES: Final = 64 << 10

@@ -20,7 +20,7 @@ from minikafka.server.security.errors import HandshakeRefused, tls_reason
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from minikafka.runtime.buffers import Buffer
+    from minikafka.protocol.types import Buffer
     from minikafka.server.network.connection import Connection
     from minikafka.server.network.handshakes import Handshakes
     from minikafka.server.network.memory_pool import MemoryPool

@@ -23,14 +23,12 @@ from minikafka.server.replication.transaction_verifier import TransactionSupport
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from minikafka.protocol.types import TopicPartition
     from minikafka.runtime.clock import WallClock
     from minikafka.server.log.producers.verification_state import VerificationState
     from minikafka.server.replication.replica_manager import ReplicaManager
     from minikafka.server.replication.requested_partition import RequestedPartition
-    from minikafka.server.replication.transaction_verifier import (
-        TopicPartition,
-        TransactionVerifier,
-    )
+    from minikafka.server.replication.transaction_verifier import TransactionVerifier
 
 _ATTRIBUTES_AT: Final = ATTRIBUTES_AT + 1  # their low byte
 _VERSION_OF_TRANSACTION_ABORTABLE: Final = 11

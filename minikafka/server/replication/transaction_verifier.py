@@ -11,10 +11,11 @@ from collections.abc import Callable, Collection
 from enum import IntEnum
 from typing import TYPE_CHECKING, Protocol
 
+from minikafka.protocol.types import TopicPartition
+
 if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError
 
-TopicPartition = tuple[str, int]
 OnVerified = Callable[[dict[TopicPartition, "KafkaError"]], None]
 """Gets the error of each partition that may not be written to, ready for the producer."""
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from minikafka.protocol.types import TopicPartition
+
 CLIENT_LISTENERS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 """The clients' listener is named after its security protocol."""
 CLIENTS: Final = "clients"
 """Stands for all clients where a fault names the peers of a node."""
 
-TopicPartition = tuple[str, int]
 QueuePartition = tuple[str, str, int]
 """(share group, topic, partition)"""
 Peer = int | str

@@ -18,12 +18,13 @@ from minikafka.testing.errors import ClusterError, NotReadyError
 from minikafka.testing.node.transaction_shard import TransactionShard
 
 if TYPE_CHECKING:
+    from minikafka.protocol.types import TopicPartition
     from minikafka.server.broker_services.node_services import BrokerServices
     from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.server.network.client_connection import ClientConnection
     from minikafka.testing.ipc.shared_files import EventLog
-    from minikafka.testing.ipc.specs import Member, TopicPartition
+    from minikafka.testing.ipc.specs import Member
     from minikafka.testing.node.call import Call
     from minikafka.testing.node.group_shard import GroupShard
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from minikafka.runtime.buffers import Buffer
+from minikafka.protocol.types import Buffer
 from minikafka.runtime.disk import FileRegion
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.local_file import LocalFile, OpenFiles

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.coordinators.decision import CurrentTime, Decision
 from minikafka.server.coordinators.group import kinds, records
 from minikafka.server.coordinators.group.classic import membership
@@ -20,7 +21,7 @@ from minikafka.server.coordinators.group.offsets import expiry
 from minikafka.server.coordinators.group.state import SESSION
 from minikafka.server.coordinators.runtime.coordinator_context import CoordinatorContext
 from minikafka.server.metadata.image import MetadataImage
-from minikafka.testing.ipc.specs import Member, TopicPartition
+from minikafka.testing.ipc.specs import Member
 from minikafka.testing.node.shard_writer import ShardWriter
 
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.records.batch import walk
 from minikafka.records.record import Record, decode_records
 from minikafka.server.broker_services.node_services import BrokerServices
@@ -13,7 +14,7 @@ from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.partition import Partition
 from minikafka.testing.errors import NotReadyError
 from minikafka.testing.ipc.control import READ_BYTES, new_unpacker, pack
-from minikafka.testing.ipc.specs import LogState, TopicPartition
+from minikafka.testing.ipc.specs import LogState
 
 _CHUNK_BYTES: Final = 1 << 20
 

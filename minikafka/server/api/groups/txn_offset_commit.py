@@ -29,10 +29,10 @@ from minikafka.server.replication.transaction_verifier import TransactionSupport
 from minikafka.server.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
+    from minikafka.protocol.types import TopicPartition
     from minikafka.server.coordinators.decision import CurrentTime, Decision
     from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
     from minikafka.server.replication.partition import Partition
-    from minikafka.server.replication.transaction_verifier import TopicPartition
 
 _OPERATIONS = {
     4: TransactionSupportedOperation.GENERIC_ERROR_SUPPORTED,

@@ -19,11 +19,11 @@ from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 )
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.broker_services.broker_channels import BatchedRequests
 from minikafka.server.metadata.topic_names import TRANSACTION_STATE_TOPIC
 from minikafka.server.replication.transaction_verifier import (
     OnVerified,
-    TopicPartition,
     TransactionSupportedOperation,
 )
 

@@ -22,6 +22,7 @@ from minikafka.protocol.messages.write_txn_markers import (
 from minikafka.server.broker_services.broker_channels import BatchedRequests
 
 if TYPE_CHECKING:
+    from minikafka.protocol.types import TopicPartition
     from minikafka.server.broker_services.broker_channels import BrokerChannels
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
     from minikafka.server.coordinators.runtime.interfaces import BrokerParts
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
         TransactionCoordinatorShard,
     )
     from minikafka.server.coordinators.transaction.state import MarkersToWrite
-    from minikafka.server.coordinators.transaction.transaction import TopicPartition
 
 logger = logging.getLogger("minikafka.api")
 

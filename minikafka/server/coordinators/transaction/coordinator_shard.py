@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from minikafka.protocol.messages import describe_transactions, list_transactions
     from minikafka.protocol.messages.end_txn import EndTxnRequest
     from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
+    from minikafka.protocol.types import TopicPartition
     from minikafka.server.coordinators.decision import (
         CoordinatorRecord,
         CurrentTime,
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
         Waiter,
     )
     from minikafka.server.coordinators.transaction.state import MarkersToWrite
-    from minikafka.server.coordinators.transaction.transaction import TopicPartition
 
 ProducerOfTransaction = tuple[str, int, int]
 """(transactional id, producer id, producer epoch)"""

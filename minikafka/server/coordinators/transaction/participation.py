@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.coordinators.decision import CurrentTime, Decision
 from minikafka.server.coordinators.transaction.state import TransactionsState
-from minikafka.server.coordinators.transaction.transaction import (
-    TopicPartition,
-    Transaction,
-    TransactionState,
-)
+from minikafka.server.coordinators.transaction.transaction import Transaction, TransactionState
 
 
 def add_partitions(

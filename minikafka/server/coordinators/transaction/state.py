@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
 from minikafka.server.coordinators.transaction.transaction import (
     NO_PRODUCER_EPOCH,
-    TopicPartition,
     Transaction,
     to_record,
 )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from minikafka.protocol.records.transaction.transaction_log_key import TransactionLogKey
 from minikafka.protocol.records.transaction.transaction_log_value import (
     PartitionsSchema,
     TransactionLogValue,
 )
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.coordinators.decision import CoordinatorRecord
 
 NO_PRODUCER_ID = -1
@@ -17,8 +18,6 @@ NO_PRODUCER_EPOCH = -1
 EPOCH_MAX = 32767
 LAST_USABLE_EPOCH = EPOCH_MAX - 1
 """The highest epoch that a producer is given; the one above it is for its last markers."""
-
-TopicPartition: TypeAlias = tuple[str, int]
 
 
 class TransactionState(IntEnum):

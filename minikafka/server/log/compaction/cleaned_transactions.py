@@ -9,8 +9,8 @@ goes when that has passed (KIP-534).
 from collections.abc import Iterable
 from heapq import heappop, heappush
 
+from minikafka.protocol.types import Buffer
 from minikafka.records.batch import BatchHeader
-from minikafka.runtime.buffers import Buffer
 from minikafka.server.log.markers import read_marker
 from minikafka.server.log.transaction_index import AbortedTransaction
 

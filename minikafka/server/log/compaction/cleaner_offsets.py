@@ -2,8 +2,9 @@
 
 from collections.abc import Mapping
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.disk import Disk
-from minikafka.server.log.checkpoints import CLEANER_OFFSETS, TopicPartition
+from minikafka.server.log.checkpoints import CLEANER_OFFSETS
 from minikafka.server.log.offset_checkpoint import OffsetCheckpoint
 from minikafka.server.log.partition_log import PartitionLog
 

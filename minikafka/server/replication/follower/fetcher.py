@@ -38,7 +38,7 @@ from minikafka.server.replication.partition import NO_EPOCH, Partition
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import PartitionData
-    from minikafka.runtime.buffers import Buffer
+    from minikafka.protocol.types import Buffer
     from minikafka.server.replication.follower.fetcher_context import FetcherContext
 
 logger = logging.getLogger("minikafka.replicas")

@@ -18,6 +18,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED, names_a_directory
 
 if TYPE_CHECKING:
@@ -30,8 +31,6 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.log")
 
 _SHOWN_COUNT = 5
-
-TopicPartition = tuple[str, int]
 
 
 class AbsentLogs:

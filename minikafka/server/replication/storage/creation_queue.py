@@ -8,8 +8,8 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
-from minikafka.server.log.checkpoints import TopicPartition
 
 LOGS_AT_ONCE = 8
 """So many logs of a small change exist before it is acknowledged, however slow the disk is."""

@@ -6,8 +6,8 @@ Their replicas are served no more; what waits here is closing and renaming the f
 from collections.abc import Callable
 from itertools import islice
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.slices import Steps, run_in_slices
-from minikafka.server.log.checkpoints import TopicPartition
 from minikafka.server.log.directory import LogDirectory
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.settings.topic import TopicSettings

@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
+from minikafka.protocol.types import TopicPartition
+
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CoordinatorRecord
 
-TopicPartition = tuple[str, int]
 _Commits = dict[int, "CoordinatorRecord | None"]
 """By producer id, in the order of the log; None for one that was overtaken."""
 

@@ -1,3 +1,0 @@
-"""The one name for "bytes that somebody else owns" in signatures."""
-
-Buffer = bytes | bytearray | memoryview
