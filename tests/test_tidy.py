@@ -234,7 +234,7 @@ def test_every_excuse_is_still_needed(found: dict[str, list[tuple[Rule, Offence]
 
 
 PLANTED = {
-    "a file of 601 lines": "'''doc'''\n" + "\n" * 600,
+    "a file of 601 lines": "'''doc'''\n" + "\n" * 601,
     "a function of 71 lines": "'''doc'''\ndef f():\n" + "    pass\n" * 70,
     "a class of 26 methods": "'''doc'''\nclass C:\n"
     + "".join(f"    def f{n}(self): pass\n" for n in range(26)),

@@ -12,7 +12,7 @@ from functools import cached_property
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-FILE_LINES_MAX = 600
+FILE_LINES_MAX = 600  # Without docstrings.
 FUNCTION_LINES_MAX = 70  # Without its docstring.
 CLASS_METHODS_MAX = 25
 
@@ -119,6 +119,17 @@ class Module:
                     names[each.asname or each.name] = f"{node.module}.{each.name}"
         return names
 
+    @cached_property
+    def docstrings(self) -> list[tuple[int, str]]:
+        """The line and text of every docstring, including those of attributes."""
+        return [
+            (node.lineno, node.value.value)
+            for node in self.nodes
+            if isinstance(node, ast.Expr)
+            and isinstance(node.value, ast.Constant)
+            and isinstance(node.value.value, str)
+        ]
+
     def outline(self) -> Outline:
         """What others see of this file."""
         imports: dict[str, int] = {}
@@ -155,7 +166,7 @@ class Module:
 
 def sizes(module: Module) -> Iterator[Offence]:
     """Files, functions and classes that nobody can hold in their head."""
-    lines = module.source.count("\n")
+    lines = module.source.count("\n") - sum(text.count("\n") + 1 for _, text in module.docstrings)
     if lines > FILE_LINES_MAX:
         yield Offence(1, f"{lines} lines in a file, at most {FILE_LINES_MAX}")
     for node in module.nodes:
