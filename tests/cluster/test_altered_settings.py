@@ -5,11 +5,11 @@ Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,7 +22,6 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
 BROKER, SET = 4, 0
@@ -48,13 +47,6 @@ def described(peer: Peer, node_id: int) -> dict[str, str | None]:
     return {config.name: config.value for config in answer.configs}
 
 
-def until(question: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not question():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-
-
 def is_let_in(broker: RunningBroker) -> bool:
     """Whether one more connection is answered."""
     try:
@@ -66,13 +58,15 @@ def is_let_in(broker: RunningBroker) -> bool:
 
 
 def check(broker: RunningBroker, peer: Peer, topic: str) -> None:
-    until(lambda: described(peer, broker.node_id) == ALTERED)
-    until(lambda: Topic(peer, topic).produce(batch_of(b"x" * 600)).error_code == MESSAGE_TOO_LARGE)
+    wait_until(lambda: described(peer, broker.node_id) == ALTERED)
+    wait_until(
+        lambda: Topic(peer, topic).produce(batch_of(b"x" * 600)).error_code == MESSAGE_TOO_LARGE
+    )
     with Peer(broker.host, broker.port) as second, Peer(broker.host, broker.port) as third:
         described(second, broker.node_id)
         described(third, broker.node_id)
         assert not is_let_in(broker)
-    until(lambda: is_let_in(broker))
+    wait_until(lambda: is_let_in(broker))
 
 
 def test_altered_settings_hold_and_are_described(tmp_path: Path) -> None:

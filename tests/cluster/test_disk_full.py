@@ -5,7 +5,7 @@ until there is room again, and nothing else happens.
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +14,7 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
 from harness.small_disk import SmallDisk, small_disk
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
@@ -51,15 +52,6 @@ def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
 def peer(broker: RunningBroker) -> Iterator[Peer]:
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
         yield connected
-
-
-def until(question: Callable[[], Any]) -> Any:
-    """The first answer that is true."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not (answer := question()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-    return answer
 
 
 def produce_until_full(topic: Topic, batch: bytes) -> int:
@@ -103,13 +95,13 @@ def test_produce_is_refused_while_there_is_no_room(
         assert values_of(topic, taken) == expected
         time.sleep(0.1)
     disk.empty()
-    until(lambda: topic.produce(batch_of(b"again")).error_code == 0)
-    until(lambda: " has room again" in broker.output_file.read_text())
+    wait_until(lambda: topic.produce(batch_of(b"again")).error_code == 0)
+    wait_until(lambda: " has room again" in broker.output_file.read_text())
     broker.kill()
     broker.start()
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        answer = until(lambda: _unless_moved(topic.produce(batch_of(b"restarted"))))
+        answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"restarted"))))
         assert answer.error_code == 0
         assert answer.base_offset == taken + 1
         assert values_of(topic, taken + 2)[:taken] == expected
@@ -145,7 +137,7 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
             b"%d " % number + b"x" * 1000,
             on_delivery=lambda error, _: failures.append(error) if error else None,
         )
-    until(lambda: producer.poll(0.05) >= 0 and "has no room" in broker.output_file.read_text())
+    wait_until(lambda: producer.poll(0.05) >= 0 and "has no room" in broker.output_file.read_text())
     assert len(producer) > 0
     disk.empty()
     assert producer.flush(PATIENCE_S) == 0
@@ -162,10 +154,10 @@ def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
     disk.fill()
     peer.call(_creation("late"), 7)
     topic = Topic(peer, "late")
-    answer = until(lambda: _unless_moved(topic.produce(batch_of(b"x"))))
+    answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"x"))))
     assert answer.error_code == STORAGE_ERROR
     disk.empty()
-    until(lambda: topic.produce(batch_of(b"y")).error_code == 0)
+    wait_until(lambda: topic.produce(batch_of(b"y")).error_code == 0)
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"y"]
 
 

@@ -4,15 +4,15 @@ A directory in the place of a checkpoint's temporary file is an I/O error that n
 nor a mock, and the same one for Apache Kafka.
 """
 
-import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -63,15 +63,6 @@ def fail(broker: RunningBroker, name: str) -> None:
     (broker.directory / name / "replication-offset-checkpoint.tmp").mkdir()
 
 
-def until(question: Callable[[], Any]) -> Any:
-    """The first answer that is true."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not (answer := question()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-    return answer
-
-
 def described(peer: Peer, topic: Topic) -> dict[int, Any]:
     request = MetadataRequest(topics=[MetadataRequestTopic(name=topic.name)])
     (answer,) = peer.call(request, 9).topics
@@ -111,7 +102,7 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
     for index in range(6):
         assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
     fail(broker, "two")
-    until(lambda: led(peer, topic) == kept)
+    wait_until(lambda: led(peer, topic) == kept)
     for index, partition in described(peer, topic).items():
         if index in lost:
             assert partition.error_code == LEADER_NOT_AVAILABLE
@@ -141,9 +132,9 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
         topic.peer = again
-        until(lambda: led(again, topic) == list(range(6)))
+        wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
             assert [record.value for record in records_of(answer.records)] == [b"before"]
 
 
@@ -177,7 +168,7 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
             mounted.mkdir(exist_ok=True)
         broker.start()
         with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
-            until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
+            wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
             later = Topic.create(again, f"later-{start}", 4)
             assert partitions_in(broker, "two", later) == []
             for index in range(4):
@@ -190,12 +181,12 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
         topic.peer = later.peer = again
-        until(lambda: led(again, topic) == list(range(6)))
+        wait_until(lambda: led(again, topic) == list(range(6)))
         for index in range(6):
-            answer = until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023
+            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023
             assert [record.value for record in records_of(answer.records)] == [b"before"]
         for index in range(4):
-            answer = until(lambda: _ready(later.fetch(0, partition=index)))  # noqa: B023
+            answer = wait_until(lambda: _ready(later.fetch(0, partition=index)))  # noqa: B023
             assert [record.value for record in records_of(answer.records)] == [b"new"]
 
 
@@ -233,22 +224,22 @@ def test_a_replica_moves_while_it_is_written_to(broker: RunningBroker, peer: Pee
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
         topic.peer = again
-        answer = until(lambda: _ready(topic.fetch(written - 1)))
+        answer = wait_until(lambda: _ready(topic.fetch(written - 1)))
         assert [record.value for record in records_of(answer.records)] == [b"meanwhile"]
         assert described_in(again, topic) == [(target, False)]
 
 
 def test_a_cordoned_directory_gets_no_new_replicas(broker: RunningBroker, peer: Peer) -> None:
     cordon(peer, str(broker.directory / "two"))
-    until(lambda: cordoned(peer) == ["two"])
+    wait_until(lambda: cordoned(peer) == ["two"])
     topic = Topic.create(peer, "elsewhere", 6)
     assert [len(partitions_in(broker, name, topic)) for name in NAMES] == [3, 0, 3]
     broker.stop()
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
-        until(lambda: cordoned(again) == ["two"])
+        wait_until(lambda: cordoned(again) == ["two"])
         cordon(again, "")
-        until(lambda: cordoned(again) == [])
+        wait_until(lambda: cordoned(again) == [])
         topic = Topic.create(again, "everywhere", 6)
         assert len(partitions_in(broker, "two", topic)) == 4, "it has the fewest"
 
@@ -278,7 +269,7 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     meta.mkdir()
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
-        until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
+        wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
         topic.peer = again
         for index in lost:
             answer = topic.produce(batch_of(b"after"), partition=index)
@@ -289,7 +280,7 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     broker.start()
     with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
         topic.peer = again
-        until(lambda: led(again, topic) == list(range(6)))
+        wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
             assert [record.value for record in records_of(answer.records)] == [b"before"]

@@ -15,8 +15,9 @@ from typing import Any
 
 import pytest
 from harness.broker import RunningBroker
-from harness.sdk_topics import committed_records, committed_values, eventually, new_topic
+from harness.sdk_topics import committed_records, committed_values, new_topic
 from harness.service_stage import Stage, staged
+from harness.waiting import eventually
 
 from minikafka_client import (
     Admin,

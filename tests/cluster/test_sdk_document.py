@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import pytest
 from harness.broker import RunningBroker
 from harness.documents import load_examples
-from harness.sdk_topics import committed_values, eventually
+from harness.sdk_topics import committed_values
+from harness.waiting import eventually
 
 from minikafka_client import BrokerError, Consumer, Producer
 

@@ -6,7 +6,8 @@ from collections.abc import AsyncIterator
 import pytest
 from harness.broker import RunningBroker
 from harness.queue_stage import QueueStage, queue_staged
-from harness.sdk_topics import committed_records, eventually, new_topic
+from harness.sdk_topics import committed_records, new_topic
+from harness.waiting import eventually
 
 from minikafka_client import Producer, Retry, ShareRecord
 

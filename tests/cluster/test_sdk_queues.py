@@ -9,7 +9,7 @@ from harness.broker import RunningBroker
 from harness.documents import load_examples
 from harness.queue_stage import QueueStage, queue_staged
 from harness.relay import Relay
-from harness.sdk_topics import eventually
+from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka_client import (

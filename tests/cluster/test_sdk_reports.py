@@ -8,7 +8,8 @@ from uuid import uuid4
 
 import kafka.admin
 from harness.broker import RunningBroker
-from harness.sdk_topics import committed_records, committed_values, eventually, new_topic
+from harness.sdk_topics import committed_records, committed_values, new_topic
+from harness.waiting import eventually
 
 from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer, Retry, Service
 

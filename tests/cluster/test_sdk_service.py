@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.relay import Relay
-from harness.sdk_topics import committed_records, eventually, new_topic
+from harness.sdk_topics import committed_records, new_topic
 from harness.service_stage import Stage, staged
+from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka_client import (

@@ -6,7 +6,6 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
@@ -14,6 +13,7 @@ import pytest
 from harness.any_message import error_codes, request_of
 from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic
+from harness.waiting import wait_until
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -32,13 +32,6 @@ def replace(installed: Path) -> None:
         source.write_text(OTHER_VERSION)
 
 
-def until(true: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not true():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 @pytest.fixture
 def installed(tmp_path: Path) -> Path:
     """A directory with all packages whose modules are imported late."""
@@ -55,7 +48,7 @@ def installed(tmp_path: Path) -> Path:
 def broker(tmp_path: Path, installed: Path) -> Iterator[RunningBroker]:
     settings = {"minikafka.log.level": "DEBUG"}
     with RunningBroker(tmp_path / "1", settings, packages=installed) as running:
-        until(lambda: "modules are pinned" in running.output_file.read_text())
+        wait_until(lambda: "modules are pinned" in running.output_file.read_text())
         yield running
 
 
@@ -104,7 +97,9 @@ def test_a_consumer_reads_on(broker: RunningBroker, installed: Path) -> None:
         )
         with consumer:
             maps = Path(f"/proc/{consumer.pid}/maps")
-            until(lambda: all(name.replace(".", "/") in maps.read_text() for name in CODEC_MODULES))
+            wait_until(
+                lambda: all(name.replace(".", "/") in maps.read_text() for name in CODEC_MODULES)
+            )
             replace(installed)
             for codec in (Codec.LZ4, Codec.ZSTD):
                 assert topic.produce(batch(codec)).error_code == ErrorCode.NONE

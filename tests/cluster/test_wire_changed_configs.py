@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic, batch_of, batch_of_size, batches_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -73,15 +74,6 @@ def set_topic(topic: Topic, **configs: str | None) -> None:
     alter(topic.peer, TOPIC, topic.name, {k.replace("_", "."): v for k, v in configs.items()})
 
 
-def until(question: Callable[[], Any]) -> Any:
-    """The first answer that is true: Kafka applies what it has accepted a moment later."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not (answer := question()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-    return answer
-
-
 def last_batch(topic: Topic, batch: bytes) -> Any:
     """Produce; the header of what was stored."""
     answer = topic.produce(batch)
@@ -122,17 +114,17 @@ def test_compression(topic: Topic, key: str) -> None:
         assert last_batch(topic, TEXT).codec == Codec.NONE
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             set_to(codec.name.lower())
-            stored = until(
+            stored = wait_until(
                 lambda: _if(last_batch(topic, TEXT), lambda found: found.codec == codec)  # noqa: B023 - called here
             )
             assert stored.size_bytes < len(TEXT) // 4
             sent = build_batch([(NOW_MS, None, b"text " * 500, [])], codec=Codec.GZIP)
             assert last_batch(topic, sent).codec == codec
         set_to("uncompressed")
-        until(lambda: last_batch(topic, sent).codec == Codec.NONE)
+        wait_until(lambda: last_batch(topic, sent).codec == Codec.NONE)
     finally:
         set_to(None)
-    until(lambda: last_batch(topic, sent).codec == Codec.GZIP)
+    wait_until(lambda: last_batch(topic, sent).codec == Codec.GZIP)
     assert last_batch(topic, TEXT).codec == Codec.NONE
 
 
@@ -147,7 +139,7 @@ def test_compression_levels(topic: Topic) -> None:
     set_topic(topic, compression_type="gzip")
     for level in ("1", "9"):
         alter(topic.peer, TOPIC, topic.name, {"compression.gzip.level": level})
-        until(lambda: last_batch(topic, batch_of(b"x")).codec == Codec.GZIP)
+        wait_until(lambda: last_batch(topic, batch_of(b"x")).codec == Codec.GZIP)
         time.sleep(0.3)  # nothing tells when Kafka obeys the level
         sizes[level] = last_batch(topic, batch_of(words)).size_bytes
     assert sizes["9"] < sizes["1"]
@@ -166,14 +158,14 @@ def test_timestamp_type(topic: Topic, key: str) -> None:
     assert topic.produce(old).log_append_time_ms == -1
     set_to("LogAppendTime")
     try:
-        stamped = until(lambda: _if(topic.produce(old), lambda a: a.log_append_time_ms >= 0))
+        stamped = wait_until(lambda: _if(topic.produce(old), lambda a: a.log_append_time_ms >= 0))
         (stored,) = batches_of(topic.fetch(stamped.base_offset).records)
         header = read_header(stored)
         assert header.timestamp_type == 1
         assert header.max_timestamp == stamped.log_append_time_ms > NOW_MS - HOUR_MS
     finally:
         set_to(None)
-    until(lambda: topic.produce(old).log_append_time_ms == -1)
+    wait_until(lambda: topic.produce(old).log_append_time_ms == -1)
 
 
 def test_timestamp_bounds(topic: Topic) -> None:
@@ -182,10 +174,10 @@ def test_timestamp_bounds(topic: Topic) -> None:
     early = batch_of(b"x", timestamp=now_ms + HOUR_MS // 2)
     assert topic.produce(late).error_code == topic.produce(early).error_code == NONE
     set_topic(topic, message_timestamp_before_max_ms="60000")
-    until(lambda: topic.produce(late).error_code == INVALID_TIMESTAMP)
+    wait_until(lambda: topic.produce(late).error_code == INVALID_TIMESTAMP)
     assert topic.produce(early).error_code == NONE
     set_topic(topic, message_timestamp_before_max_ms=None, message_timestamp_after_max_ms="60000")
-    until(lambda: topic.produce(early).error_code == INVALID_TIMESTAMP)
+    wait_until(lambda: topic.produce(early).error_code == INVALID_TIMESTAMP)
     assert topic.produce(late).error_code == NONE
 
 
@@ -201,21 +193,21 @@ def test_size_of_a_batch(topic: Topic, key: str) -> None:
     assert topic.produce(batch).error_code == NONE
     set_to("2000")
     try:
-        until(lambda: topic.produce(batch).error_code == MESSAGE_TOO_LARGE)
+        wait_until(lambda: topic.produce(batch).error_code == MESSAGE_TOO_LARGE)
         assert topic.produce(batch_of_size(2_000)).error_code == NONE
     finally:
         set_to(None)
-    until(lambda: topic.produce(batch).error_code == NONE)
+    wait_until(lambda: topic.produce(batch).error_code == NONE)
 
 
 def test_keys_that_a_compacted_topic_wants(topic: Topic) -> None:
     assert topic.produce(batch_of(b"no key")).error_code == NONE
     set_topic(topic, cleanup_policy="compact")
-    until(lambda: topic.produce(batch_of(b"no key")).error_code == INVALID_RECORD)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == INVALID_RECORD)
     keyed = build_batch([(NOW_MS, b"key", b"value", [])])
     assert topic.produce(keyed).error_code == NONE
     set_topic(topic, cleanup_policy=None)
-    until(lambda: topic.produce(batch_of(b"no key")).error_code == NONE)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == NONE)
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
@@ -233,7 +225,9 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
 
     set_to(str(MIB))
     try:
-        until(lambda: topic.produce(batch).error_code == NONE and len(segments(broker, topic)) > 1)
+        wait_until(
+            lambda: topic.produce(batch).error_code == NONE and len(segments(broker, topic)) > 1
+        )
         begun = segments(broker, topic)[-1]
         while topic.produce(batch).base_offset < begun + 2:
             pass
@@ -249,7 +243,7 @@ def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
     assert segments(broker, topic) == [0]
     set_topic(topic, segment_ms="500")
     later = (batch_of(b"x", timestamp=NOW_MS + 5000 + 1000 * n) for n in range(1000))
-    until(
+    wait_until(
         lambda: topic.produce(next(later)).error_code == NONE and len(segments(broker, topic)) > 1
     )
 
@@ -258,12 +252,12 @@ def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
 def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
     set_topic(topic, segment_bytes=str(MIB), file_delete_delay_ms="0")
     old = batch_of_size(600_000, timestamp=NOW_MS - 2 * HOUR_MS)
-    until(lambda: topic.produce(old).error_code == NONE and len(segments(broker, topic)) > 3)
+    wait_until(lambda: topic.produce(old).error_code == NONE and len(segments(broker, topic)) > 3)
     assert earliest(topic) == 0
     value = str(MIB) if config == "retention.bytes" else str(HOUR_MS)
     alter(topic.peer, TOPIC, topic.name, {config: value})
-    until(lambda: earliest(topic) > 0)
-    until(lambda: segments(broker, topic)[0] == earliest(topic))
+    wait_until(lambda: earliest(topic) > 0)
+    wait_until(lambda: segments(broker, topic)[0] == earliest(topic))
 
 
 def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
@@ -274,7 +268,7 @@ def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
         assert each.produce(old).error_code == NONE
     alter(topic.peer, BROKER, "", {"log.retention.ms": str(HOUR_MS)})
     try:
-        until(lambda: earliest(topic) == 1)
+        wait_until(lambda: earliest(topic) == 1)
         assert earliest(other) == 0
     finally:
         alter(topic.peer, BROKER, "", {"log.retention.ms": None})

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, records_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -304,29 +305,22 @@ def configure(topic: Topic, key: str, value: str) -> None:
     assert response.responses[0].error_code == 0
 
 
-def until(what: Callable[[], bool]) -> None:
-    """Kafka answers an alteration before its broker follows it."""
-    deadline = time.perf_counter() + 5
-    while not what():
-        assert time.perf_counter() < deadline
-
-
 def test_a_new_limit_of_size_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     batch = batch_of_size(2000)
     assert topic.produce(batch).error_code == 0
     configure(topic, "max.message.bytes", "1999")
-    until(lambda: topic.produce(batch).error_code == 10)
+    wait_until(lambda: topic.produce(batch).error_code == 10)
     configure(topic, "max.message.bytes", "2000")
-    until(lambda: topic.produce(batch).error_code == 0)
+    wait_until(lambda: topic.produce(batch).error_code == 0)
 
 
 def test_a_new_type_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "message.timestamp.type", "LogAppendTime")
-    until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms != -1)
+    wait_until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms != -1)
     configure(topic, "message.timestamp.type", "CreateTime")
-    until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms == -1)
+    wait_until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms == -1)
 
 
 def test_a_new_codec_takes_effect(make_topic: Callable[..., Topic]) -> None:
@@ -337,7 +331,7 @@ def test_a_new_codec_takes_effect(make_topic: Callable[..., Topic]) -> None:
         offset = topic.produce(batch_of(b"x" * 1000)).base_offset
         return len(topic.fetch(offset).records) < 500
 
-    until(compressed)
+    wait_until(compressed)
 
 
 def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
@@ -345,10 +339,10 @@ def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic
     old = batch_of(b"x", timestamp=1)
     assert topic.produce(old).error_code == 0
     configure(topic, "message.timestamp.before.max.ms", "1000")
-    until(lambda: topic.produce(old).error_code == 32)
+    wait_until(lambda: topic.produce(old).error_code == 32)
 
 
 def test_a_new_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "cleanup.policy", "compact")
-    until(lambda: topic.produce(batch_of(b"x")).error_code == 87)
+    wait_until(lambda: topic.produce(batch_of(b"x")).error_code == 87)

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 import pytest
 import uvloop
+from harness.waiting import eventually
 
 from minikafka.sim.loop import simulation
 
@@ -99,11 +100,6 @@ class Buffered(asyncio.BufferedProtocol):
         self.lost.set_result(error)
 
 
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():  # noqa: ASYNC110  # conditions of any kind
-        await asyncio.sleep(0.002)
-
-
 async def connect(server: Callable[[], P]) -> tuple[Recorder, P]:
     """A connected pair: the client's protocol and the server's."""
     loop = asyncio.get_running_loop()
@@ -115,7 +111,7 @@ async def connect(server: Callable[[], P]) -> tuple[Recorder, P]:
 
     listener = await loop.create_server(accept, HOST, 0)
     _, client = await loop.create_connection(Recorder, *listener.sockets[0].getsockname()[:2])
-    await until(lambda: accepted)
+    await eventually(lambda: accepted)
     listener.close()
     return client, accepted[0]
 
@@ -133,7 +129,7 @@ async def callbacks_keep_their_order() -> None:
     order: list[int] = []
     for number in range(20):
         asyncio.get_running_loop().call_soon(order.append, number)
-    await until(lambda: len(order) == 20)
+    await eventually(lambda: len(order) == 20)
     assert order == list(range(20))
 
 
@@ -141,7 +137,7 @@ async def a_callback_made_by_a_callback_comes_after_those_there() -> None:
     loop, order = asyncio.get_running_loop(), list[str]()
     loop.call_soon(lambda: (order.append("a"), loop.call_soon(order.append, "c")))
     loop.call_soon(order.append, "b")
-    await until(lambda: len(order) == 3)
+    await eventually(lambda: len(order) == 3)
     assert order == ["a", "b", "c"]
 
 
@@ -149,7 +145,7 @@ async def timers_fire_in_the_order_of_their_time() -> None:
     loop, order = asyncio.get_running_loop(), list[int]()
     for delay_ms in (60, 20, 40):
         loop.call_later(delay_ms / 1000, order.append, delay_ms)
-    await until(lambda: len(order) == 3)
+    await eventually(lambda: len(order) == 3)
     assert order == [20, 40, 60]
 
 
@@ -180,9 +176,9 @@ async def callbacks_run_in_the_context_given() -> None:
     loop = asyncio.get_running_loop()
     loop.call_soon(lambda: seen.append(variable.get()), context=context)
     loop.call_soon(lambda: seen.append(variable.get()))
-    await until(lambda: len(seen) == 2)  # on a busy machine the timer could overtake them
+    await eventually(lambda: len(seen) == 2)  # on a busy machine the timer could overtake them
     loop.call_later(0.002, lambda: seen.append(variable.get()), context=context)
-    await until(lambda: len(seen) == 3)
+    await eventually(lambda: len(seen) == 3)
     assert seen == ["given", "none", "given"]
 
 
@@ -190,7 +186,7 @@ async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
     loop, told = asyncio.get_running_loop(), list[dict[str, Any]]()
     loop.set_exception_handler(lambda _, context: told.append(context))
     loop.call_soon(lambda: 1 / 0)
-    await until(lambda: told)
+    await eventually(lambda: told)
     assert isinstance(told[0]["exception"], ZeroDivisionError)
 
 
@@ -321,16 +317,16 @@ async def a_cancelled_connect_leaves_no_connection() -> None:
         await task
     # A later connection comes after whatever the first has left.
     transport, _ = await loop.create_connection(Recorder, HOST, port)
-    await until(lambda: any(each.made.done() for each in accepted))
+    await eventually(lambda: any(each.made.done() for each in accepted))
     transport.close()
-    await until(lambda: all(each.lost.done() for each in accepted))
+    await eventually(lambda: all(each.lost.done() for each in accepted))
     listener.close()
 
 
 async def connections_outlive_their_listener() -> None:
     client, server = await pair()
     client.transport.write(b"after")
-    await until(lambda: server.data == b"after")
+    await eventually(lambda: server.data == b"after")
     client.transport.abort()
     await server.lost
 
@@ -343,7 +339,7 @@ async def bytes_arrive_once_and_in_order() -> None:
     sent = bytes(range(256)) * 4000
     for start in range(0, len(sent), 10_007):
         client.transport.write(sent[start : start + 10_007])
-    await until(lambda: len(server.data) >= len(sent))
+    await eventually(lambda: len(server.data) >= len(sent))
     assert server.data == sent
     client.transport.abort()
     await server.lost
@@ -355,7 +351,7 @@ async def any_buffer_may_be_written() -> None:
     client.transport.write(memoryview(b"xtwox")[1:4])
     client.transport.write(b"")
     client.transport.writelines([b"three", memoryview(b"four"), bytearray(b"five")])
-    await until(lambda: len(server.data) == 19)
+    await eventually(lambda: len(server.data) == 19)
     assert server.data == b"onetwothreefourfive"
     client.transport.abort()
     await server.lost
@@ -364,7 +360,7 @@ async def any_buffer_may_be_written() -> None:
 async def a_buffered_protocol_is_asked_before_each_read() -> None:
     client, server = await connect(Buffered)
     client.transport.write(b"x" * 250)
-    await until(lambda: len(server.data) == 250)
+    await eventually(lambda: len(server.data) == 250)
     calls = server.calls[: len(server.calls) // 2 * 2]
     assert calls == ["get", "updated"] * (len(calls) // 2)
     assert calls.count("updated") >= 3
@@ -380,7 +376,7 @@ async def paused_reading_delivers_nothing() -> None:
     await asyncio.sleep(0.05)
     assert server.data == b""
     server.transport.resume_reading()
-    await until(lambda: server.data == b"abc")
+    await eventually(lambda: server.data == b"abc")
     client.transport.abort()
     await server.lost
 
@@ -393,7 +389,7 @@ async def reading_may_be_paused_from_within_a_read() -> None:
 
     client, server = await connect(Sipping)
     client.transport.write(b"x" * 1_000_000)
-    await until(lambda: server.data)
+    await eventually(lambda: server.data)
     first = len(server.data)
     await asyncio.sleep(0.02)
     assert len(server.data) == first < 1_000_000
@@ -412,9 +408,9 @@ async def a_peer_that_does_not_read_pauses_the_writer_within_write() -> None:
     await asyncio.sleep(0.02)
     assert client.events == ["made", "pause"]
     server.transport.resume_reading()
-    await until(lambda: "resume" in client.events)
+    await eventually(lambda: "resume" in client.events)
     assert client.transport.get_write_buffer_size() <= 250
-    await until(lambda: len(server.data) == 20_000_000)
+    await eventually(lambda: len(server.data) == 20_000_000)
     client.transport.abort()
     await server.lost
 
@@ -492,7 +488,7 @@ async def half_a_connection_carries_answers() -> None:
     client, server = await connect(Late)
     client.transport.write(b"question")
     client.transport.write_eof()
-    await until(lambda: client.data == b"late")
+    await eventually(lambda: client.data == b"late")
     assert server.data == b"question"
     assert not server.lost.done()
     server.transport.close()

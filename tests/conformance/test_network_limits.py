@@ -5,6 +5,7 @@ import socket
 import struct
 
 import pytest
+from harness.waiting import eventually
 from unit.network.rig import (
     Client,
     client,
@@ -16,7 +17,6 @@ from unit.network.rig import (
     run,
     serving,
     turns,
-    until,
 )
 
 from minikafka.server.network.exchange import Exchange
@@ -104,7 +104,7 @@ def test_the_frame_is_writable(loop_name: str) -> None:
 
         async with serving(park_first) as (_, port), client(port) as peer:
             await peer.send(framed(b"park") + framed(b"from the backlog"))
-            await until(lambda: bool(parked))
+            await eventually(lambda: bool(parked))
             parked[0].answer((b"go",))
             assert await peer.answer() == b"go"
             assert await peer.answer() == b"done the"
@@ -123,7 +123,7 @@ def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
             before = rss_bytes()
             for peer in peers:
                 await peer.send(struct.pack(">i", 100 * MIB) + b"\0\0\0\x0d\0\0\0\1")
-            await until(lambda: all(c.own_bytes for c in server.connections))
+            await eventually(lambda: all(c.own_bytes for c in server.connections))
             assert rss_bytes() - before < 4 * MIB
             assert server.memory.held_bytes <= 20 * (64 << 10)
             # One of them means it, and its bytes need not move for it.
@@ -132,7 +132,7 @@ def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
             assert rss_bytes() - before < 16 * MIB
             for peer in peers:
                 peer.sock.close()
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
 
     run(loop_name, main())
 
@@ -191,7 +191,7 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
                 half = struct.pack(">i", MIB) + bytes(MIB // 2)
                 await first.send(half)
                 await second.send(half[: 300 << 10])
-                await until(lambda: server.memory.is_short)
+                await eventually(lambda: server.memory.is_short)
                 for number in range(50):
                     assert await small.ask(b"%d" % number) == b"%d" % number
                 assert server.memory.is_short
@@ -212,9 +212,9 @@ def test_silence_after_half_a_frame_is_dropped_and_its_memory_given_on(loop_name
         ):
             async with client(port) as hog, client(port) as waiting:
                 await hog.send(struct.pack(">i", MIB) + bytes(MIB // 2))
-                await until(lambda: server.memory.overdraft_owner is not None)
+                await eventually(lambda: server.memory.overdraft_owner is not None)
                 sending = asyncio.ensure_future(waiting.send(framed(bytes(MIB))))
-                await until(lambda: server.memory.is_short)
+                await eventually(lambda: server.memory.is_short)
                 assert len(await waiting.answer()) == MIB
                 await sending
                 assert await hog.read_to_the_end() == b""
@@ -273,7 +273,7 @@ def test_a_peer_that_takes_nothing_is_idle(loop_name: str) -> None:
 
         async with serving(serve, idle_ms=200) as (server, port), client(port) as peer:
             await peer.send(framed(b"much"))
-            await until(lambda: server.idle_closed_count == 1)
+            await eventually(lambda: server.idle_closed_count == 1)
             assert len(await peer.read_to_the_end()) < 32 * MIB
 
     run(loop_name, main())
@@ -313,7 +313,7 @@ def test_the_number_of_connections_of_one_address_is_limited(loop_name: str) -> 
                 assert await first.ask(b"1") == b"1"
                 assert await second.ask(b"2") == b"2"
                 assert await third.read_to_the_end() == b""
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             async with client(port) as again:
                 assert await again.ask(b"5") == b"5"
 
@@ -331,7 +331,7 @@ def test_drain_lets_requests_in_progress_answer(loop_name: str) -> None:
         async with serving(serve) as (server, port):
             async with client(port) as idle, client(port) as busy, client(port) as late:
                 await busy.send(framed(b"in progress") + framed(b"not begun"))
-                await until(lambda: len(parked) == 1)
+                await eventually(lambda: len(parked) == 1)
                 draining = asyncio.ensure_future(server.drain(30))
                 assert await idle.read_to_the_end() == b""
                 assert await late.read_to_the_end() == b""
@@ -358,7 +358,7 @@ def test_drain_ends_in_time(loop_name: str) -> None:
 
         async with serving(serve) as (server, port), client(port) as peer:
             await peer.send(framed(b"for ever"))
-            await until(lambda: any(c.responses for c in server.connections))
+            await eventually(lambda: any(c.responses for c in server.connections))
             await server.drain(0.05)
             assert lost == [True]
             assert not server.connections
@@ -385,7 +385,7 @@ def test_every_interface_has_the_same_port(loop_name: str) -> None:
                 except OSError:
                     if host == "127.0.0.1":
                         raise
-                await until(lambda: not server.connections)
+                await eventually(lambda: not server.connections)
         finally:
             await server.drain(0)
 
@@ -450,7 +450,7 @@ def test_connections_that_come_and_go_leave_nothing(loop_name: str) -> None:
                         await peer.send(framed(b"x") + b"\0\0\0\5half"[: turn % 9])
                     if turn % 3 == 0:
                         peer.reset()
-            await until(lambda: not server.connections)
-            await until(lambda: descriptors() == before)
+            await eventually(lambda: not server.connections)
+            await eventually(lambda: descriptors() == before)
 
     run(loop_name, main())

@@ -4,17 +4,8 @@ import asyncio
 import logging
 
 import pytest
-from unit.network.rig import (
-    OTHER,
-    PRODUCE,
-    client,
-    framed,
-    on_both_loops,
-    run,
-    serving,
-    turns,
-    until,
-)
+from harness.waiting import eventually
+from unit.network.rig import OTHER, PRODUCE, client, framed, on_both_loops, run, serving, turns
 
 from minikafka.protocol.errors import ProtocolError
 from minikafka.server.network.client_connection import ClientConnection
@@ -65,12 +56,12 @@ def test_a_request_waits_for_the_one_before(loop_name: str) -> None:
         first, second, third = OTHER + b"1", PRODUCE + b"2", OTHER + b"3 now"
         async with serving(service) as (_, port), client(port) as peer:
             await peer.send(framed(first) + framed(second) + framed(third))
-            await until(lambda: first in service.open)
+            await eventually(lambda: first in service.open)
             assert await peer.is_silent()
             assert service.seen == [first]
             service.complete(first)
             assert await peer.answer() == b"re:" + first
-            await until(lambda: second in service.open)
+            await eventually(lambda: second in service.open)
             assert service.seen == [first, second]
             service.complete(second)
             assert await peer.answer() == b"re:" + second
@@ -87,7 +78,7 @@ def test_produces_pass_waiting_produces_and_answers_keep_their_order(loop_name: 
         other = OTHER + b"now"
         async with serving(service) as (_, port), client(port) as peer:
             await peer.send(b"".join(map(framed, [*produces, other])))
-            await until(lambda: len(service.open) == 10)
+            await eventually(lambda: len(service.open) == 10)
             assert service.seen == produces
             for body in reversed(produces[1:]):
                 service.complete(body)
@@ -107,12 +98,12 @@ def test_a_produce_may_be_let_pass_later(loop_name: str) -> None:
         first, second = PRODUCE + b"validates first", PRODUCE + b"second"
         async with serving(service) as (_, port), client(port) as peer:
             await peer.send(framed(first))
-            await until(lambda: first in service.open)
+            await eventually(lambda: first in service.open)
             await peer.send(framed(second))
             assert await peer.is_silent()
             assert service.seen == [first]
             service.open[first].let_produce_pass()
-            await until(lambda: second in service.open)
+            await eventually(lambda: second in service.open)
             service.complete(second)
             service.complete(first)
             assert await peer.answer() == b"re:" + first
@@ -131,14 +122,14 @@ def test_the_produces_in_flight_are_limited(loop_name: str) -> None:
             client(port) as peer,
         ):
             await peer.send(b"".join(map(framed, produces)))
-            await until(lambda: len(service.open) == 8)
+            await eventually(lambda: len(service.open) == 8)
             assert await peer.is_silent()
             assert service.seen == produces[:8]
             service.complete(produces[0])
             assert await peer.answer() == b"re:" + produces[0]
-            await until(lambda: len(service.seen) == 9)
+            await eventually(lambda: len(service.seen) == 9)
             for number, body in enumerate(produces[1:], 1):
-                await until(lambda body=body: body in service.open)
+                await eventually(lambda body=body: body in service.open)
                 assert len(service.open) <= 8
                 service.complete(body)
                 assert await peer.answer() == b"re:" + body, number
@@ -153,7 +144,7 @@ def test_no_answer_keeps_its_place_and_says_nothing(loop_name: str) -> None:
         silent, loud = PRODUCE + b"silent passable", PRODUCE + b"loud passable"
         async with serving(service) as (server, port), client(port) as peer:
             await peer.send(framed(silent) + framed(loud))
-            await until(lambda: len(service.open) == 2)
+            await eventually(lambda: len(service.open) == 2)
             service.complete(loud)
             service.open[silent].no_answer()
             assert await peer.answer() == b"re:" + loud
@@ -171,9 +162,9 @@ def test_what_waits_behind_a_request_in_progress_is_bounded(loop_name: str) -> N
         bodies = [OTHER + b"%06d" % number + bytes(1000) + b"now" for number in range(20_000)]
         async with serving(service) as (server, port), client(port) as peer:
             await peer.send(framed(parked))
-            await until(lambda: parked in service.open)
+            await eventually(lambda: parked in service.open)
             flood = asyncio.ensure_future(peer.send(b"".join(map(framed, bodies))))
-            await until(lambda: server.memory.held_bytes > 0)
+            await eventually(lambda: server.memory.held_bytes > 0)
             assert await peer.is_silent()
             assert not flood.done(), "20 MB must not fit in the two socket buffers"
             assert server.memory.held_bytes <= 256 << 10
@@ -255,9 +246,9 @@ def test_a_lost_connection_tells_who_waits(loop_name: str) -> None:
         async with serving(service) as (server, port):
             async with client(port) as peer:
                 await peer.send(b"".join(map(framed, bodies)))
-                await until(lambda: len(service.open) == 3)
+                await eventually(lambda: len(service.open) == 3)
                 service.complete(bodies[1])
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             assert service.lost == [bodies[0], bodies[2]]
             for exchange in service.open.values():
                 assert exchange.closed
@@ -278,11 +269,11 @@ def test_an_answer_to_a_lost_connection_is_dropped(loop_name: str) -> None:
         async with serving(serve) as (server, port):
             async with client(port) as peer:
                 await peer.send(framed(b"1"))
-                await until(lambda: len(service.open) == 1)
+                await eventually(lambda: len(service.open) == 1)
             # The end of the stream has been seen, the loss of the connection perhaps not.
-            await until(lambda: service.open[b"1"].closed)
+            await eventually(lambda: service.open[b"1"].closed)
             service.complete(b"1")
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
 
     run(loop_name, main())
 
@@ -331,7 +322,7 @@ def test_an_exchange_that_fails_large_is_told_it_is_lost(loop_name: str) -> None
         async with serving(serve) as (server, port), client(port) as peer:
             await peer.send(framed(bytes(3_000_000)))
             assert await peer.read_to_the_end() == b""
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             assert lost == [3_000_000]
 
     run(loop_name, main())

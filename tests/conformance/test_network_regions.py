@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
+from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, SIZE, OddFile, answering, every_way
 from unit.network.rig import (
     LOOPS,
@@ -19,7 +20,6 @@ from unit.network.rig import (
     run,
     serving,
     turns,
-    until,
 )
 
 from minikafka.runtime.disk import FileRegion
@@ -166,7 +166,7 @@ def test_answers_that_waited_for_their_turn(
 
         async with serving(serve, send_path=send_path) as (_, port), client(port) as peer:
             await peer.send(framed(PRODUCE) * 4)
-            await until(lambda: len(waiting) == 4)
+            await eventually(lambda: len(waiting) == 4)
             waiting[3].answer([b"3", file.region(3, 3 * MIB)])
             waiting[1].answer([b"1", file.region(1, 1 * MIB)])
             waiting[2].answer([b"two"])
@@ -194,11 +194,11 @@ def test_a_file_unlinked_and_closed_is_sent_on(
             client(port, buffers=65536) as peer,
         ):
             await peer.send(framed(OTHER))
-            await until(lambda: doomed.is_pinned)
+            await eventually(lambda: doomed.is_pinned)
             disk.unlink(str(path))
             doomed.close()
             assert await peer.answer() == b"head" + DATA
-            await until(lambda: not doomed.is_pinned)
+            await eventually(lambda: not doomed.is_pinned)
 
     run(loop_name, main())
 
@@ -221,9 +221,9 @@ def test_a_reset_in_the_middle_releases_everything(
                     assert file.is_pinned
                     if turn % 2:
                         peer.reset()
-                await until(lambda: not server.connections)
+                await eventually(lambda: not server.connections)
                 assert not file.is_pinned
-            await until(lambda: descriptors() == before)
+            await eventually(lambda: descriptors() == before)
 
     run(loop_name, main())
 
@@ -238,10 +238,10 @@ def test_closing_in_the_middle_releases_everything(
             client(port, buffers=65536) as peer,
         ):
             await peer.send(framed(OTHER))
-            await until(lambda: file.is_pinned)
+            await eventually(lambda: file.is_pinned)
             (connection,) = server.connections
             connection.close("the test says so")
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             assert not file.is_pinned
             assert len(await peer.read_to_the_end()) < SIZE
 
@@ -274,13 +274,13 @@ def test_a_truncation_under_a_pin_closes_the_connection(
         ):
             await peer.send(framed(OTHER))
             if when == "during":
-                await until(lambda: file.is_pinned)
+                await eventually(lambda: file.is_pinned)
                 file.truncate(SIZE // 2)
             got = await peer.read_to_the_end()
             assert len(got) < SIZE
             whole = (SIZE + 8).to_bytes(4, "big") + b"head" + DATA
             assert whole.startswith(got)
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             assert not file.is_pinned
             file.close()
 
@@ -302,7 +302,7 @@ def test_a_region_beyond_the_file_closes_the_connection(
         ):
             await peer.send(framed(OTHER))
             assert len(await peer.read_to_the_end()) <= 14
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
 
     run(loop_name, main())
 
@@ -321,7 +321,7 @@ def test_a_consumer_that_does_not_drain_costs_little(
         ):
             tracemalloc.start()
             await peer.send(framed(OTHER) * 10)
-            await until(lambda: file.is_pinned)
+            await eventually(lambda: file.is_pinned)
             await turns(50)
             _, peak = tracemalloc.get_traced_memory()
             tracemalloc.stop()

@@ -5,17 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
+from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, answering, every_way
-from unit.network.rig import (
-    OTHER,
-    client,
-    descriptors,
-    framed,
-    needs_proc,
-    run,
-    turns,
-    until,
-)
+from unit.network.rig import OTHER, client, descriptors, framed, needs_proc, run, turns
 
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
 from minikafka.server.network.region_sender import Part
@@ -77,9 +69,9 @@ def test_a_reset_between_small_answers_hurts_nobody_else(
                     assert await other.ask(OTHER + bytes([turn])) == small_content(turn)
                     peer.reset()
                 assert await other.ask(OTHER + bytes([turn])) == small_content(turn)
-                await until(lambda: len(server.connections) == 1)
+                await eventually(lambda: len(server.connections) == 1)
                 assert not file.is_pinned
-            await until(lambda: descriptors() == before)
+            await eventually(lambda: descriptors() == before)
 
     run(loop_name, main())
 
@@ -111,7 +103,7 @@ def test_a_small_region_that_is_lost_closes_the_connection(
             await peer.send(framed(OTHER + b"\0"))
             assert len(await peer.read_to_the_end()) < SMALL + 12
             assert await other.ask(OTHER + b"\1") == whole, "nothing of the lost answer is left"
-            await until(lambda: len(server.connections) == 1)
+            await eventually(lambda: len(server.connections) == 1)
             assert not file.is_pinned
             file.close()
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from harness.waiting import eventually
 from unit.network.rig import (
     LOOPS,
     OTHER,
@@ -17,7 +18,6 @@ from unit.network.rig import (
     needs_proc,
     run,
     serving,
-    until,
 )
 
 from minikafka.runtime.local_disk import LocalDisk, LocalFile
@@ -107,7 +107,7 @@ def test_a_storm_leaves_nothing_behind(
             async with asyncio.TaskGroup() as group:
                 for seed in range(20):
                     group.create_task(storm(port, seed, 12))
-            await until(lambda: not server.connections)
+            await eventually(lambda: not server.connections)
             assert not chaos.parked
             assert chaos.lost_count > 0
             assert not file.is_pinned

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from harness.broker import target
+from harness.waiting import eventually
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import BrokerNode
@@ -100,14 +101,6 @@ class World:
             network.heal("client", node.machine.name)
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while True:
-            if condition():
-                return
-            await asyncio.sleep(0.05)
-
-
 async def take(consumer: Consumer[Any, Any], count: int) -> list[int]:
     """The next values, as numbers. The last record stays unfinished."""
     values = []
@@ -153,7 +146,7 @@ def _simulate(
         async def main() -> None:
             for node in nodes:
                 node.start()
-            await until(lambda: all(node.is_serving for node in nodes))
+            await eventually(lambda: all(node.is_serving for node in nodes))
             await loop.machine("client").start(lambda: world.play(body, arguments))
 
         loop.run_until_complete(main())

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.broker import RunningBroker
-from harness.sdk_topics import eventually, new_topic
+from harness.sdk_topics import new_topic
+from harness.waiting import eventually
 from minikafka_client import Admin, Producer, ResourceType, ShareConsumer, ShareRecord, ShareService
 
 QUICK: dict[str, Any] = {"start": "earliest", "value_deserializer": int, "fetch_max_wait_ms": 50}

@@ -1,7 +1,6 @@
 """Topics for tests of the SDK's producing side: created under unique names, and read back."""
 
 import asyncio
-import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TypeVar
 from uuid import uuid4
@@ -57,13 +56,3 @@ async def committed_records(broker: RunningBroker, topic: str) -> list[ConsumerR
 
 async def committed_values(broker: RunningBroker, topic: str) -> list[bytes | None]:
     return [record.value for record in await committed_records(broker, topic)]
-
-
-async def eventually(condition: Callable[[], object]) -> None:
-    """Poll a condition, async or not, that no event announces."""
-    async with asyncio.timeout(30):
-        while True:
-            result = condition()
-            if await result if inspect.isawaitable(result) else result:
-                return
-            await asyncio.sleep(0.01)

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.broker import RunningBroker
-from harness.sdk_topics import eventually, new_topic
+from harness.sdk_topics import new_topic
+from harness.waiting import eventually
 from minikafka_client import Admin, ConsumerRecord, Producer, Service
 
 QUICK = {"commit_interval_ms": 10, "heartbeat_interval_ms": 50, "fetch_max_wait_ms": 20}

@@ -4,11 +4,12 @@ group: the queue's states are initialized at the share coordinator directly.
 
 import asyncio
 import inspect
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import count
 from typing import Any, TypeVar
 
 from harness.consumer_scenario import Body, World, scenario
+from harness.waiting import eventually
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
 from minikafka.protocol.apis import ApiKey, response_class
@@ -41,15 +42,6 @@ SETTINGS = {
 }
 
 
-async def settled(ask: Callable[[], Awaitable[T]], is_right: Callable[[T], object] = bool) -> T:
-    """What `ask` gives as soon as it is right."""
-    for _ in range(300):
-        if is_right(answer := await ask()):
-            return answer
-        await asyncio.sleep(0.1)
-    raise AssertionError(f"still {answer}")
-
-
 class Queue:
     """A topic and the share group of its name; a context that closes the connections it makes."""
 
@@ -74,7 +66,7 @@ class Queue:
         async with Admin(self.bootstrap) as admin:
             await admin.create_topic(topic or NewTopic(self.name, 1))
         await self.configure(**configs)
-        described = await settled(self._describe, lambda found: found[1].partitions)
+        described = await eventually(self._describe, lambda found: found[1].partitions)
         self.topic_id = described[1].topic_id
         for index in range(len(described[1].partitions)):
             await self.initialize(start_offset, 1, index)
@@ -120,7 +112,9 @@ class Queue:
     async def coordinator(self, partition: int = 0) -> Any:
         key = SharePartitionKey(self.name, self.topic_id, partition).coordinator_key
         request = FindCoordinatorRequest(key_type=2, coordinator_keys=[key])
-        found = await settled(lambda: self.ask(request), lambda r: not r.coordinators[0].error_code)
+        found = await eventually(
+            lambda: self.ask(request), lambda r: not r.coordinators[0].error_code
+        )
         return found.coordinators[0]
 
     async def ask_coordinator(self, api_key: ApiKey, data: Any) -> Any:
@@ -133,13 +127,13 @@ class Queue:
             request = api.request(group_id=self.name, topics=topics)
             return (await self.ask(request, (node.host, node.port))).results[0].partitions[0]
 
-        return await settled(ask, lambda result: result.error_code not in COORDINATOR_AWAY)
+        return await eventually(ask, lambda result: result.error_code not in COORDINATOR_AWAY)
 
     async def initialize(self, start_offset: int, state_epoch: int, partition: int = 0) -> None:
         data = initialize.PartitionData(
             partition=partition, state_epoch=state_epoch, start_offset=start_offset
         )
-        await settled(
+        await eventually(
             lambda: self.ask_coordinator(ApiKey.INITIALIZE_SHARE_GROUP_STATE, data),
             lambda result: not result.error_code,
         )
@@ -199,7 +193,7 @@ class Worker:
 
     async def take(self, **fields: Any) -> Acquired:
         """Fetch until something comes."""
-        return await settled(lambda: self.fetch(**fields))
+        return await eventually(lambda: self.fetch(**fields))
 
     async def acknowledge(self, *said: Said, **fields: Any) -> ErrorCode:
         """One ShareAcknowledge for the first partition; its error, or that of the whole."""

@@ -1,10 +1,11 @@
 """What only a simulated loop can do: virtual time, crashes, pauses, skewed clocks, bad links."""
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from functools import partial
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.errors import Deadlock, SimulationError, VirtualTimeout
@@ -50,11 +51,6 @@ async def connect(loop: SimLoop, client: Machine, server: Machine) -> tuple[Peer
 def _resolved(future: "asyncio.Future[Peer]", peer: Peer) -> Peer:
     future.set_result(peer)
     return peer
-
-
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():  # noqa: ASYNC110  # virtual time costs nothing
-        await asyncio.sleep(0.001)
 
 
 def test_time_costs_nothing_and_is_exact() -> None:
@@ -159,7 +155,7 @@ def test_peers_of_the_killed_hear_it_and_those_of_the_powerless_do_not() -> None
 async def _outlive(loop: SimLoop, server: Machine, power: bool) -> Peer:
     client, _ = await connect(loop, loop.machine("client"), server)
     server.crash(power)
-    await until(lambda: client.lost_at_s)
+    await eventually(lambda: client.lost_at_s)
     return client
 
 
@@ -172,7 +168,7 @@ def test_a_restarted_machine_resets_connections_of_its_former_life() -> None:
             server.crash(power=True)
             server.start(lambda: asyncio.sleep(60))
             client.transport.write(b"hello?")
-            await until(lambda: client.lost_at_s)
+            await eventually(lambda: client.lost_at_s)
             return client
 
         client = loop.run_until_complete(run())
@@ -191,7 +187,7 @@ def test_a_paused_process_stands_still_while_its_kernel_receives() -> None:
             await asyncio.sleep(5)
             during = accepted.data
             server.resume()
-            await until(lambda: len(accepted.data) == 1000)
+            await eventually(lambda: len(accepted.data) == 1000)
             return during, accepted.data
 
         assert loop.run_until_complete(run()) == (b"", b"x" * 1000)
@@ -247,7 +243,7 @@ def test_a_cut_link_holds_what_is_under_way(both: bool) -> None:
             during = server.data
             assert client.data == (b"" if both else b"back")
             loop.network.heal("client", "server")
-            await until(lambda: server.data and client.data)
+            await eventually(lambda: server.data and client.data)
             return during, server.data
 
         assert loop.run_until_complete(run()) == (b"", b"there")
@@ -259,7 +255,7 @@ def test_a_cut_may_lose_connections() -> None:
         async def run() -> None:
             client, server = await connect(loop, loop.machine("client"), loop.machine("server"))
             loop.network.cut("client", "server", lose=True)
-            await until(lambda: client.lost_at_s and server.lost_at_s)
+            await eventually(lambda: client.lost_at_s and server.lost_at_s)
 
         loop.run_until_complete(run())
 
@@ -272,7 +268,7 @@ def test_bandwidth_takes_its_time() -> None:
             client, server = await connect(loop, loop.machine("client"), loop.machine("server"))
             start = loop.now
             client.transport.write(b"x" * 2_000_000)
-            await until(lambda: len(server.data) == 2_000_000)
+            await eventually(lambda: len(server.data) == 2_000_000)
             return loop.now - start
 
         assert loop.run_until_complete(run()) == pytest.approx(2, rel=0.05)

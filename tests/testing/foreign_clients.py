@@ -1,22 +1,13 @@
 """librdkafka's clients, with short backoffs, as witnesses of what the kit does."""
 
-import time
-from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from harness.waiting import wait_until
 
 PATIENCE_S = 30
-
-
-def until(condition: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "it has not happened"
-        time.sleep(0.005)
-    return result
 
 
 class Writer:
@@ -50,7 +41,7 @@ class Writer:
                 return bool(self.client.list_topics(timeout=PATIENCE_S).brokers)
             return False
 
-        until(is_answered)
+        wait_until(is_answered)
 
     def is_stuck(self) -> bool:
         return self.client.flush(0.15) > 0

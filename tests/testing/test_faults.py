@@ -5,7 +5,8 @@ import time
 
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
-from testing.foreign_clients import PATIENCE_S, next_message, until
+from harness.waiting import wait_until
+from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.testing import connect
 from minikafka_client import Producer
@@ -51,7 +52,7 @@ def test_all_nodes_may_be_down_at_once(three):
 
 def test_restart_also_brings_back_a_killed_node(one, writer):
     one.faults.kill(1)
-    until(lambda: writer.client.poll(0.01) and writer.errors)
+    wait_until(lambda: writer.client.poll(0.01) and writer.errors)
     one.faults.restart(1)
     pid = one.pids[1]
     one.faults.restart(1)
@@ -143,7 +144,7 @@ def test_a_full_disk_refuses_writes_and_serves_reads(one, clients, writer):
 def test_a_failing_disk_ends_the_broker(one, writer):
     with one.faults.disk_failure(1):
         assert writer.send("t") in ("KAFKA_STORAGE_ERROR", "_TRANSPORT")
-        until(lambda: any("Input/output error" in text for text in texts(one, "broker")))
+        wait_until(lambda: any("Input/output error" in text for text in texts(one, "broker")))
     writer.reconnect()
     assert writer.send("t") == 1
 

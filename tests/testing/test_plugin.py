@@ -4,7 +4,7 @@ import os
 import signal
 
 import pytest
-from testing.foreign_clients import until
+from harness.waiting import wait_until
 from testing.projects import ASYNC, CLIENTS, PLAIN, Project, examples
 
 FAILING = """
@@ -115,7 +115,7 @@ def test_nothing_is_left_after_sigkill(project):
             assert len(project.leftovers()) == 4  # pytest, fork server, node, directory
         finally:
             os.killpg(run.pid, signal.SIGKILL)
-    until(lambda: not project.leftovers())
+    wait_until(lambda: not project.leftovers())
 
 
 @pytest.mark.parametrize("command", ["broker --dev", "up --faults --brokers 1"])
@@ -130,4 +130,4 @@ def test_a_temporary_broker_ends_with_its_parent(project, command):
             assert shell.stdout.readline().startswith('{"event": "ready", "bootstrap": "127.0.0.1:')
         finally:
             shell.kill()
-    until(lambda: not project.leftovers())
+    wait_until(lambda: not project.leftovers())

@@ -5,7 +5,8 @@ from contextlib import ExitStack
 
 import pytest
 from confluent_kafka import AcknowledgeType
-from testing.foreign_clients import PATIENCE_S, until
+from harness.waiting import wait_until
+from testing.foreign_clients import PATIENCE_S
 
 from minikafka.channel.connector import open_channel
 from minikafka.protocol.errors import ErrorCode
@@ -96,7 +97,7 @@ def test_one_advance_costs_a_waiting_worker_one_delivery(kafka, hire):
     async def read_on():
         reading = asyncio.ensure_future(worker.next_batch(60_000))
         await kafka.aio.advance("1d")
-        await asyncio.to_thread(until, lambda: record.delivery_count > 1)
+        await asyncio.to_thread(wait_until, lambda: record.delivery_count > 1)
         reading.cancel()
 
     asyncio.run(read_on())
@@ -111,18 +112,18 @@ def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
     with connect(Admin, one.bootstrap) as admin:
         admin.alter_configs(ResourceType.GROUP, "g", {LIMIT: 2})
     worker = clients.worker("jobs")
-    until(lambda: not worker.poll(0.01) and one.group("g").committed)
+    wait_until(lambda: not worker.poll(0.01) and one.group("g").committed)
     group = one.wait_for_group("g")
     assert (group.members[0].partitions, group.committed) == ((JOBS,), {JOBS: 1})
     put(one, b"poison")
-    (message,) = until(lambda: worker.poll(0.1))
+    (message,) = wait_until(lambda: worker.poll(0.1))
     worker.acknowledge(message, AcknowledgeType.RELEASE)
     worker.commit_sync(PATIENCE_S)
     with pytest.raises(
         WaitTimeout, match="record 1 of jobs-0, which has come back from delivery 1"
     ):
         one.wait_until_consumed("g", timeout=0)
-    assert [each.delivery_count() for each in until(lambda: worker.poll(0.1))] == [2]
+    assert [each.delivery_count() for each in wait_until(lambda: worker.poll(0.1))] == [2]
     one.advance("30s")
     one.wait_until_consumed("g")
     assert texts(one, "queue") == [
@@ -138,14 +139,14 @@ def test_a_worker_times_out_only_when_named_and_its_group_stays(kafka, hire):
     worker.read_timeout = 0
     with pytest.raises(WaitTimeout, match="worker has got no record from jobs in the share group"):
         take(worker)
-    before = until(lambda: worker.assignment and kafka.group("g"))
+    before = wait_until(lambda: worker.assignment and kafka.group("g"))
     kafka.advance("30d")
     assert kafka.group("g").members == before.members
     with kafka.faults.cut(client="worker"):
         kafka.advance("30d", silent="worker")
         assert kafka.group("g").state == "Empty"
     assert "g: worker has timed out" in texts(kafka, "group")
-    until(lambda: kafka.group("g").members)
+    wait_until(lambda: kafka.group("g").members)
 
 
 @everywhere
@@ -217,7 +218,7 @@ def test_errors_concern_partitions_and_leave_the_session_whole(kafka, hire):
     record = take(worker)
     with kafka.faults.error("ShareFetch", "NOT_LEADER_OR_FOLLOWER") as refused:
         put(kafka, b"b")
-        until(lambda: worker.next_batch(20) or refused.hits)
+        wait_until(lambda: worker.next_batch(20) or refused.hits)
         assert worker.next_batch(100) == []
     worker.accept(record)
     worker.commit()
@@ -314,5 +315,5 @@ def test_settings_for_one_broker_that_predate_queues(launcher):
         Cluster(launcher=launcher, config=config, topics=["jobs"]) as kafka,
         connect(ShareConsumer, kafka.bootstrap, "jobs", group="g"),
     ):
-        warning = until(lambda: texts(kafka, "log"))[0]
+        warning = wait_until(lambda: texts(kafka, "log"))[0]
     assert "set share.coordinator.state.topic.replication.factor=1 and" in warning

@@ -8,8 +8,9 @@ from pathlib import Path
 import confluent_kafka
 import pytest
 from aiokafka import AIOKafkaProducer
+from harness.waiting import wait_until
 from simulation.rights.stage import producing
-from testing.foreign_clients import PATIENCE_S, until
+from testing.foreign_clients import PATIENCE_S
 from testing.projects import ROOT, Project
 
 from minikafka.channel.connector import open_channel
@@ -94,7 +95,7 @@ def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
         cluster.faults.restart(1)
         with pytest.raises(AuthenticationError):
             send(cluster)
-        until(lambda: "authentication failed" in texts(cluster, "connection"))
+        wait_until(lambda: "authentication failed" in texts(cluster, "connection"))
         send(cluster, password="second")
         cluster.reset()
         send(cluster)
@@ -155,7 +156,7 @@ def test_rights_and_the_other_faults_on_three_nodes(launcher):
         assert send(cluster).offset == 0
         with cluster.faults.expire_certificate("alice"), pytest.raises(AuthenticationError):
             send(cluster)
-        until(lambda: "expired" in texts(cluster, "connection"))
+        wait_until(lambda: "expired" in texts(cluster, "connection"))
         send(cluster)
 
 
@@ -174,7 +175,7 @@ def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
     with secured(launcher, "oauthbearer", tls=False) as cluster:
         with cluster.faults.expire_tokens(), pytest.raises(AuthenticationError):
             send(cluster)
-        until(lambda: "has expired" in texts(cluster, "connection"))
+        wait_until(lambda: "has expired" in texts(cluster, "connection"))
         cluster.advance("1d")
         send(cluster)
 

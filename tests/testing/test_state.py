@@ -11,7 +11,8 @@ from confluent_kafka.admin import (
     ScramMechanism,
     UserScramCredentialUpsertion,
 )
-from testing.foreign_clients import PATIENCE_S, next_message, until
+from harness.waiting import wait_until
+from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.testing import ClusterError, connect
 from minikafka_client import Admin, NewTopic, Producer
@@ -147,7 +148,7 @@ def test_a_member_of_a_consumer_group_that_is_not_kept_joins_again(one, clients)
     writer.send("t", b"before")
     assert next_message(consumer).value() == b"before"
     assert one.restore(snapshot, keep="writer") == ["reader"]
-    until(lambda: consumer.poll(0) is None and one.group("g").members)
+    wait_until(lambda: consumer.poll(0) is None and one.group("g").members)
     writer.send("t", b"after")
     assert next_message(consumer).value() == b"after"
 
@@ -174,7 +175,7 @@ def test_a_reset_forgets_what_was_used_of_quotas(one):
     def limit(admin):
         limits = {"producer_byte_rate": 1000, "controller_mutation_rate": 1}
         admin.alter_client_quotas({"client-id": "thrifty"}, limits)
-        until(lambda: admin.describe_client_quotas({"client-id": "thrifty"}))
+        wait_until(lambda: admin.describe_client_quotas({"client-id": "thrifty"}))
 
     with connect(Admin, one.bootstrap, client_id="thrifty") as admin:
         limit(admin)

@@ -1,6 +1,7 @@
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
-from testing.foreign_clients import PATIENCE_S, next_message, until
+from harness.waiting import wait_until
+from testing.foreign_clients import PATIENCE_S, next_message
 
 from minikafka.testing import connect
 from minikafka_client import Consumer
@@ -60,8 +61,8 @@ def test_a_member_times_out_only_when_named_and_then_its_offsets_expire(one, cli
 def test_a_member_that_has_disconnected_times_out(one):
     one.create_topic("t")
     with connect(Consumer, one.bootstrap, "t", group="g", group_instance_id="static") as consumer:
-        until(lambda: consumer.next_batch(timeout_ms=10) or consumer.assignment)
-    until(lambda: not one.clients())
+        wait_until(lambda: consumer.next_batch(timeout_ms=10) or consumer.assignment)
+    wait_until(lambda: not one.clients())
     assert len(one.group("g").members) == 1
     one.advance("1m")
     assert one.group("g").members == []

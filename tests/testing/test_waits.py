@@ -7,7 +7,8 @@ import struct
 import weakref
 
 import pytest
-from testing.foreign_clients import PATIENCE_S, until
+from harness.waiting import wait_until
+from testing.foreign_clients import PATIENCE_S
 
 from minikafka.testing import (
     BlockingAdmin,
@@ -174,9 +175,9 @@ def test_a_spared_producer_begins_its_next_transaction(one, clients):
 def test_a_client_that_brings_its_topic_back_is_named(one, clients):
     consumer = clients.consumer(allow_auto_create_topics=True)
     consumer.subscribe([one.create_topic("t")])
-    until(lambda: consumer.poll(0) is None and consumer.assignment())
+    wait_until(lambda: consumer.poll(0) is None and consumer.assignment())
     assert one.reset(spare_producers=True) == ["reader"]
-    until(lambda: "t" in one.topics())
+    wait_until(lambda: "t" in one.topics())
     said = "reader has t created by asking for it; a client of this id was left open before a reset"
     assert said in texts(one, "state")
 
@@ -187,7 +188,7 @@ def test_old_timestamps_survive_the_checks_that_come_by_themselves(launcher):
             producer.send(cluster.create_topic("old"), b"1", timestamp_ms=1000)
             producer.send(cluster.create_topic("witness", config={"retention.ms": 1}), b"1")
         cluster.faults.restart(1)
-        until(lambda: not cluster.records("witness"))
+        wait_until(lambda: not cluster.records("witness"))
         cluster.assert_values("old", ["1"], timeout=0)
         cluster.advance("1s")
         cluster.assert_values("old", [])

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take, until
+from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.waiting import eventually
 
 from minikafka_client import (
     Assignor,
@@ -76,7 +77,7 @@ async def test_a_member_outlives_on_revoked(
     first = await world.member(
         protocol, rebalance_timeout_ms=3000, on_revoked=lambda _: hooks and hooks.pop()(_)
     )
-    await until(lambda: first.assignment)
+    await eventually(lambda: first.assignment)
     second = await world.member(protocol)
     with pytest.raises(error):
         await take(first, 1)
@@ -112,7 +113,7 @@ async def test_a_hook_closes_the_consumer(world: World, name: str) -> None:
     await world.create()
     consumer = await world.member("eager", **{name: hook})
     if name == "on_revoked":
-        await until(lambda: consumer.lag() == 0)
+        await eventually(lambda: consumer.lag() == 0)
         await world.member("eager")
     assert [record async for record in consumer] == []
     await consumer.close()
@@ -147,9 +148,9 @@ async def test_the_hand_over_waits_for_on_revoked(world: World, protocol: str) -
 
     await world.create(2)
     first = await world.member(protocol, on_revoked=revoked)
-    await until(lambda: first.assignment)
+    await eventually(lambda: first.assignment)
     second = await world.member(protocol)
-    await until(lambda: second.assignment)
+    await eventually(lambda: second.assignment)
     assert set(second.assignment) <= set(saved)
 
 
@@ -167,7 +168,7 @@ async def test_a_fenced_member_loses_its_partitions_and_rejoins(
     await take(consumer, 2)
     await world.cut_off(7)
     assert lost or protocol == "consumer", "a classic member knows when its session is over"
-    await until(lambda: lost)
+    await eventually(lambda: lost)
     assert await take(consumer, 3) == [0, 1, 2]
     assert (lost, revoked) == ([[world.first]], [])
 
@@ -178,12 +179,12 @@ async def test_static_members(world: World, protocol: str) -> None:
     await world.create(2)
     other = await world.member(protocol)
     old = await world.member(protocol, group_instance_id="pod")
-    await until(lambda: len(old.assignment) == len(other.assignment) == 1)
+    await eventually(lambda: len(old.assignment) == len(other.assignment) == 1)
     owned = old.assignment
     await old.close()
     assert await world.member_count() == 2
     new = await world.member(protocol, group_instance_id="pod")
-    await until(lambda: new.assignment == owned)
+    await eventually(lambda: new.assignment == owned)
     twin = await world.member(protocol, group_instance_id="pod")
     refused = twin if protocol == "consumer" else new
     for _ in range(2):
@@ -196,12 +197,12 @@ async def test_static_members(world: World, protocol: str) -> None:
 async def test_a_group_changes_protocol_member_by_member(world: World) -> None:
     await world.create(2)
     old = await world.member("cooperative")
-    await until(lambda: old.assignment)
+    await eventually(lambda: old.assignment)
     new = await world.member("consumer", server_assignor="range")
-    await until(lambda: len(old.assignment) == len(new.assignment) == 1)
+    await eventually(lambda: len(old.assignment) == len(new.assignment) == 1)
     assert (await world.admin.describe_group(world.name)).protocol == "range"
     await new.close()
-    await until(lambda: len(old.assignment) == 2)
+    await eventually(lambda: len(old.assignment) == 2)
     with pytest.raises(BrokerError, match="UNSUPPORTED_ASSIGNOR"):
         await take(await world.member("consumer", server_assignor="mine"), 1)
 
@@ -232,7 +233,7 @@ async def test_a_custom_assignor(world: World, cooperative: bool) -> None:
             on_assigned=lambda places: events.extend(f"+{rank}" for _ in places),
             on_revoked=revoked,
         )
-        await until(lambda: f"+{rank}" in events)
+        await eventually(lambda: f"+{rank}" in events)
 
     await world.create()
     await join("1")
@@ -254,7 +255,7 @@ async def test_close_is_bounded_and_can_be_cancelled(world: World, protocol: str
     now = asyncio.get_running_loop().time
     await world.create(2, 3)
     members = [await world.member(protocol) for _ in range(2)]
-    await until(lambda: all(len(each.assignment) == 1 for each in members))
+    await eventually(lambda: all(len(each.assignment) == 1 for each in members))
     for each in members:
         await take(each, 2)
     world.nodes[0].machine.pause()

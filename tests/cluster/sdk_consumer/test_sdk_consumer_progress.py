@@ -5,7 +5,8 @@ from contextlib import suppress
 from random import Random
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take, until
+from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.waiting import eventually
 
 from minikafka_client import (
     BrokerError,
@@ -138,10 +139,10 @@ async def test_rebalances_under_load_repeat_nothing(world: World, protocol: str)
         for commits in (True, False, False):
             members.append(await world.member(protocol, auto_commit_ms=None if commits else 5000))
             tasks.create_task(work(members[-1], commits))
-            await until(lambda: all(each.assignment for each in members))
+            await eventually(lambda: all(each.assignment for each in members))
         await asyncio.gather(members[0].close(), members[1].close())
         work_s = 0.0
-        await until(lambda: len(set(seen)) == 400)
+        await eventually(lambda: len(set(seen)) == 400)
         members[2].stop()
     assert len(seen) == 400
 
@@ -154,7 +155,7 @@ async def test_a_commit_in_on_revoked_leaves_out_the_unfinished_record(world: Wo
     )
     await take(consumer, 3)
     await world.member("eager")
-    await until(lambda: consumer.metrics()["commit-total"])
+    await eventually(lambda: consumer.metrics()["commit-total"])
     assert await world.committed() == {0: 2}
 
 
@@ -165,7 +166,7 @@ async def test_a_former_owner_cannot_overwrite_an_offset(world: World, protocol:
     first = await world.member(protocol, auto_commit_ms=None)
     await take(first, 10)
     second = await world.member(protocol, auto_commit_ms=None)
-    await until(lambda: first.assignment and second.assignment)
+    await eventually(lambda: first.assignment and second.assignment)
     (kept,), (moved,) = first.assignment, second.assignment
     await second.commit({moved: 5})
     with pytest.raises(BrokerError, match=f"has taken {moved.topic}-{moved.partition}"):
@@ -192,7 +193,7 @@ async def test_rewinding_without_a_commit_returns_to_the_first_record(world: Wor
 async def test_a_member_that_has_read_nothing_keeps_its_place(world: World) -> None:
     await world.create(records=2)
     consumer = await world.member(start="latest")
-    await until(lambda: consumer.lag() == 0)
+    await eventually(lambda: consumer.lag() == 0)
     await consumer.close()
     await world.write(2)
     assert await take(await world.member(start="latest"), 1) == [2]
@@ -240,7 +241,7 @@ async def test_latest_skips_nothing_over_a_rebalance_without_commits(world: Worl
     await world.write(2, 3, 4)
     assert await take(consumer, 2) == [2, 3]
     await world.member("eager", pattern="nothing")
-    await until(lambda: consumer.metrics()["rebalance-total"] > 1)
+    await eventually(lambda: consumer.metrics()["rebalance-total"] > 1)
     assert await take(consumer, 2) == [3, 4]
 
 
@@ -258,7 +259,7 @@ async def test_read_committed_passes_markers_and_aborted_records(world: World) -
         async with producer.transaction():
             await producer.send(world.name, b"5")
             assert await take(consumer, 2) == [1, 3]
-            await until(lambda: consumer.lag() == 0)
+            await eventually(lambda: consumer.lag() == 0)
             assert await consumer.next_batch(100) is None
             await consumer.close()
     assert await world.committed() == {0: 10}
@@ -297,7 +298,7 @@ async def test_failovers_and_restarts_repeat_nothing(world: World, protocol: str
             await asyncio.sleep(1)
             node.start()
             await asyncio.sleep(3)
-        await until(lambda: len(set(seen)) == 480)
+        await eventually(lambda: len(set(seen)) == 480)
         for each in members:
             each.stop()
     assert len(seen) == 480

@@ -5,7 +5,8 @@ import re
 from typing import Any
 
 import pytest
-from harness.consumer_scenario import World, every_protocol, scenario, take, until
+from harness.consumer_scenario import World, every_protocol, scenario, take
+from harness.waiting import eventually
 
 from minikafka_client import (
     BrokerError,
@@ -63,7 +64,7 @@ async def test_a_pattern_follows_topics(world: World, protocol: str | None) -> N
         await world.create(records=1, topic=f"{world.name}-{suffix}")
     assert await take(consumer, 2) == [0, 0]
     await world.admin.delete_topic(f"{world.name}-a")
-    await until(lambda: consumer.assignment == [(f"{world.name}-b", 0)])
+    await eventually(lambda: consumer.assignment == [(f"{world.name}-b", 0)])
     assert f"{world.name}-a" not in await world.admin.list_topics()
 
 
@@ -79,12 +80,12 @@ async def test_a_topic_comes_and_goes(world: World, protocol: str) -> None:
         retry_backoff_ms=1000,
         auto_commit_ms=None,
     )
-    await until(lambda: consumer.assignment)
+    await eventually(lambda: consumer.assignment)
     await world.create(records=2, topic=late)
     assert await take(consumer, 2) == [0, 1]
     await world.admin.delete_topic(late)
     await consumer.commit(timeout_ms=20_000)  # still retrying when the partition is revoked
-    await until(lambda: consumer.assignment == [world.first])
+    await eventually(lambda: consumer.assignment == [world.first])
 
 
 @scenario()

@@ -5,7 +5,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from harness.consumer_scenario import World, scenario, until
+from harness.consumer_scenario import World, scenario
+from harness.waiting import eventually
 
 from minikafka_client import NewTopic, NotConnected, Producer, Retry, Service
 
@@ -23,7 +24,7 @@ async def serving(world: World, handler: Any = id, **options: Any) -> AsyncItera
 
 
 async def until_told(service: Service, text: str) -> None:
-    await until(lambda: text in (service.health().problem or ""))
+    await eventually(lambda: text in (service.health().problem or ""))
     assert not service.health().healthy
 
 
@@ -34,7 +35,7 @@ async def test_an_idle_or_busy_service_is_healthy(world: World) -> None:
     async with serving(
         world, lambda _: asyncio.sleep(0.2), concurrency=1, max_pending=9
     ) as service:
-        await until(lambda: service.health().healthy)
+        await eventually(lambda: service.health().healthy)
         for _ in range(300):
             await asyncio.sleep(0.1)
             assert service.health().problem is None
@@ -45,7 +46,7 @@ async def test_an_idle_or_busy_service_is_healthy(world: World) -> None:
 async def test_a_partition_without_its_broker(world: World) -> None:
     await world.create(partitions=3, records=1)
     async with serving(world, stuck_after_ms=300_000) as service:
-        await until(lambda: len(service.lag()) == 3 and service.health().lag == 0)
+        await eventually(lambda: len(service.lag()) == 3 and service.health().lag == 0)
         offsets = await world.admin.describe_topic("__consumer_offsets")
         coordinator = offsets.partitions[0].leader
         other = next(
@@ -54,7 +55,7 @@ async def test_a_partition_without_its_broker(world: World) -> None:
         other.loop.network.cut("client", other.machine.name)
         await until_told(service, "cannot be fetched")
         other.loop.network.heal("client", other.machine.name)
-        await until(lambda: service.health().healthy)
+        await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
@@ -67,7 +68,7 @@ async def test_an_open_transaction(world: World) -> None:
         async with producer.transaction():
             await producer.send(world.name, b"")
             await until_told(service, "a transaction is open")
-        await until(lambda: service.health().healthy)
+        await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
@@ -80,7 +81,7 @@ async def test_offsets_that_a_transaction_holds(world: World) -> None:
         async with serving(world) as service:
             await until_told(service, "cannot be looked up")
             await producer.commit_transaction()
-            await until(lambda: service.health().healthy)
+            await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
@@ -95,7 +96,7 @@ async def test_on_assigned_that_keeps_failing(world: World) -> None:
     async with serving(world, on_assigned=on_assigned) as service:
         await until_told(service, "on_assigned")
         away.clear()
-        await until(lambda: service.health().healthy)
+        await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1", settings={"auto.create.topics.enable": "false"})
@@ -104,4 +105,4 @@ async def test_a_dead_letter_topic_that_is_missing(world: World) -> None:
     async with serving(world, int, retry=Retry(1), dead_letter_topic="dead") as service:
         await until_told(service, "its dead letter is not written to dead")
         await world.admin.create_topic(NewTopic("dead", 1))
-        await until(lambda: service.health().healthy)
+        await eventually(lambda: service.health().healthy)

@@ -2,7 +2,8 @@
 
 import asyncio
 
-from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario, settled
+from harness.share_worker import ACCEPT, GAP, REJECT, RELEASE, RENEW, queue_scenario
+from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -157,7 +158,7 @@ async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
     await queue.put(1)
     worker = await queue.worker()
     assert (await worker.take(), await worker.take()) == ([(0, 0, 1)], [(0, 0, 2)])
-    await settled(queue.finished, lambda count: count == 1)
+    await eventually(queue.finished, lambda count: count == 1)
     assert await worker.fetch() == []
 
 

@@ -8,7 +8,8 @@ from functools import partial
 from random import Random
 from uuid import UUID
 
-from harness.share_worker import ACCEPT, RELEASE, queue_scenario, settled
+from harness.share_worker import ACCEPT, RELEASE, queue_scenario
+from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
@@ -307,7 +308,7 @@ async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, worl
     assert await other.fetch() == []
     coordinator.start()
     assert await other.take() == [(10, 10, 1)]
-    await settled(queue.finished, lambda count: count == 5)
+    await eventually(queue.finished, lambda count: count == 5)
     assert await worker.acknowledge((5, 9, ACCEPT)) == 0
 
 
@@ -356,7 +357,7 @@ async def test_the_log_names_members_that_time_out(queue, world, caplog):
         ),
     )
     for join in joins:
-        await settled(partial(queue.ask, join), lambda response: not response.error_code)
+        await eventually(partial(queue.ask, join), lambda response: not response.error_code)
     await asyncio.sleep(60)
     told = [line for line in caplog.messages if "its session has timed out" in line]
     assert [line.partition(" at /")[0] for line in told] == [

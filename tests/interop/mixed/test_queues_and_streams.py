@@ -18,7 +18,8 @@ from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.queue_workers import QueueWorker
 from harness.sdk_topics import ask_admin
-from harness.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker, settled
+from harness.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker
+from harness.waiting import eventually
 from harness.word_count import WordCount
 
 from minikafka.protocol.messages.alter_partition_reassignments import (
@@ -117,7 +118,7 @@ async def take(worker: Worker, count: int) -> dict[int, int]:
             counts.update(dict.fromkeys(range(first, last + 1), delivery_count))
         return len(counts)
 
-    await settled(fetch, lambda taken: taken >= count)
+    await eventually(fetch, lambda taken: taken >= count)
     await fetch()
     return counts
 

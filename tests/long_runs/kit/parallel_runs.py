@@ -10,7 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from testing.foreign_clients import until
+from harness.waiting import wait_until
 from testing.projects import Project
 
 WORKERS = 8
@@ -38,16 +38,16 @@ def run_once(project: Project, number: int) -> str:
     with project.start(*command) as run:
         try:
             if ending == "killed early":
-                until(lambda: list(project.temporary.glob("minikafka*/cluster*")))
+                wait_until(lambda: list(project.temporary.glob("minikafka*/cluster*")))
             else:
-                until(lambda: len(list(project.directory.glob("*.ready"))) == WORKERS)
+                wait_until(lambda: len(list(project.directory.glob("*.ready"))) == WORKERS)
             if ending != "passed":
                 (os.kill if ending == "pytest killed" else os.killpg)(run.pid, signal.SIGKILL)
         finally:
             go.touch()
         said = run.communicate()[0]
     assert ending != "passed" or f"{WORKERS} passed" in said, said
-    until(lambda: not project.leftovers())
+    wait_until(lambda: not project.leftovers())
     for path in (go, *project.directory.glob("*.ready")):
         path.unlink()
     return ending

@@ -2,10 +2,11 @@
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 
 import pytest
 from harness.scripted import TOPIC, ScriptedCluster
+from harness.waiting import eventually
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -23,14 +24,6 @@ async def cluster(scripted: ScriptedCluster) -> AsyncIterator[Cluster]:
     await made.close()
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(30):
-        while True:
-            if condition():
-                return
-            await asyncio.sleep(0.01)
-
-
 async def test_a_missing_topic_is_reported_and_then_found(
     scripted: ScriptedCluster, cluster: Cluster, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -38,11 +31,11 @@ async def test_a_missing_topic_is_reported_and_then_found(
     scripted.topic_error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     cluster.watch(lambda: [TOPIC], changes.append)
     cluster.refresh_soon()
-    await until(lambda: "waiting for topic t: UNKNOWN_TOPIC" in caplog.text)
+    await eventually(lambda: "waiting for topic t: UNKNOWN_TOPIC" in caplog.text)
     with pytest.raises(Timeout, match="t: UNKNOWN_TOPIC"):
         await cluster.topic(TOPIC, cluster.deadline(0.1))
     scripted.topic_error = ErrorCode.NONE
-    await until(lambda: changes[-1].info.partitions)
+    await eventually(lambda: changes[-1].info.partitions)
     assert caplog.text.count("waiting for") == 1
 
 
@@ -69,7 +62,7 @@ async def test_an_epoch_of_a_former_topic_is_given_up(
     cluster.note_leader_epoch(TOPIC, 0, 4)
     await cluster.refresh([TOPIC], 30)
     assert cluster.leader(TOPIC, 0) == -1
-    await until(lambda: cluster.leader(TOPIC, 0) == 0)
+    await eventually(lambda: cluster.leader(TOPIC, 0) == 0)
     assert all(node.asked[ApiKey.METADATA] for node in scripted.nodes)
 
 

@@ -1,12 +1,12 @@
 """A write that the log refuses is noticed by nobody but who asked for it, and leaves no trace."""
 
-import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 from unit.coordinators.shards import Asked, Room, commit, committed, fetch, join
 
 from minikafka.protocol.errors import ErrorCode
@@ -126,23 +126,15 @@ async def test_one_record_too_large_keeps_the_others_of_its_request_out_of_the_l
     assert committed(fetch(shard)) == [5] * 3
 
 
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(30):
-        while True:
-            if holds():
-                return
-            await asyncio.sleep(0.01)
-
-
 async def test_a_member_that_fell_silent_is_taken_out_as_soon_as_the_log_takes_it(
     room: Room, caplog: pytest.LogCaptureFixture
 ) -> None:
     shard = room.shard()
     assert beat(shard, "m", 0).error is None
     with refusing_writes(room):
-        await until(lambda: "a write was refused" in caplog.text)
+        await eventually(lambda: "a write was refused" in caplog.text)
         assert groups(shard) == [("new", "consumer", "Stable")]
-    await until(lambda: groups(shard) == [("new", "consumer", "Empty")])
+    await eventually(lambda: groups(shard) == [("new", "consumer", "Empty")])
     shard.close()
 
 

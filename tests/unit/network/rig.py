@@ -126,12 +126,6 @@ async def client(port: int, host: str = "127.0.0.1", buffers: int = 0) -> AsyncI
         sock.close()
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    """Let the loop go on until the condition holds; the bound of `run` is the limit."""
-    while not condition():  # noqa: ASYNC110  # the state of a server: it has no event to await
-        await asyncio.sleep(0.002)
-
-
 async def turns(count: int = 20) -> None:
     """Let the loop go on for a while, for what should not happen to have its chance."""
     for _ in range(count):

@@ -2,7 +2,8 @@
 
 import asyncio
 
-from unit.network.rig import client, framed, on_both_loops, run, serving, until
+from harness.waiting import eventually
+from unit.network.rig import client, framed, on_both_loops, run, serving
 
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.network.limits import NetworkLimits
@@ -65,7 +66,7 @@ def test_the_longest_idle_goes_when_brokers_connect(loop_name: str) -> None:
                     assert await broker.ask(b"4") == b"4"
                     assert await idle.read_to_the_end() == b""
                     assert await lively.ask(b"5") == b"5"
-                    await until(lambda: len(server.connections) == 2)
+                    await eventually(lambda: len(server.connections) == 2)
 
     run(loop_name, main())
 

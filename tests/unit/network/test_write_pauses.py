@@ -3,7 +3,8 @@
 import asyncio
 from pathlib import Path
 
-from unit.network.rig import framed, until
+from harness.waiting import eventually
+from unit.network.rig import framed
 from unit.network.wire import Wire
 
 from minikafka.runtime.local_disk import LocalDisk
@@ -31,7 +32,7 @@ def test_nothing_is_written_or_closed_within_the_call_that_resumes_writing(tmp_p
         wire.connection.resume_writing()
         assert not wire.outbox
         assert not wire.closing
-        await until(lambda: wire.closing)
+        await eventually(lambda: wire.closing)
         assert len(wire.outbox) == 4 + 1 + MIB
 
     asyncio.run(main())

@@ -6,6 +6,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
+from harness.waiting import eventually
+
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.metadata.begin_transaction_record import BeginTransactionRecord
 from minikafka.protocol.records.metadata.end_transaction_record import EndTransactionRecord
@@ -20,12 +22,6 @@ def snapshots(path: Path) -> list[Path]:
     return sorted(directory.glob("*.checkpoint"))
 
 
-async def until(holds: Any) -> None:
-    async with asyncio.timeout(30):
-        while not holds():  # noqa: ASYNC110  # files have no event to wait for
-            await asyncio.sleep(0.01)
-
-
 def settings(between: int, **more: str) -> dict[str, str]:
     return {"metadata.log.max.record.bytes.between.snapshots": str(between), **more}
 
@@ -35,7 +31,7 @@ async def test_enough_new_records_make_a_snapshot_of_all(make_node: Any, tmp_pat
     await node.register()
     for number in range(12):
         await node.create(f"topic-{number}", 5)
-    await until(lambda: snapshots(tmp_path))
+    await eventually(lambda: snapshots(tmp_path))
     newest = snapshots(tmp_path)[-1]
     end_offset, epoch = parse_snapshot_name(newest.name) or (0, 0)
     assert 0 < end_offset <= node.quorum.image.offset + 1
@@ -53,7 +49,7 @@ async def test_time_makes_a_snapshot_of_what_has_changed_only(
     await node.register()
     await node.create("orders", 3)
     await node.age_clock.advance(3_600_001)
-    await until(lambda: snapshots(tmp_path))
+    await eventually(lambda: snapshots(tmp_path))
     (first,) = snapshots(tmp_path)
     assert parse_snapshot_name(first.name) == (node.quorum.image.offset + 1, 1)
     await node.age_clock.advance(3_600_001)
@@ -70,7 +66,7 @@ async def test_it_names_the_voters_of_its_moment(make_node: Any, tmp_path: Path)
     history.add(node.quorum.log_end_offset, history.voters.with_voter(Voter(9)), None)
     await node.age_clock.advance(3_600_001)
     newest = f"{node.quorum.image.offset + 1:020}"
-    await until(lambda: any(path.name.startswith(newest) for path in snapshots(tmp_path)))
+    await eventually(lambda: any(path.name.startswith(newest) for path in snapshots(tmp_path)))
     held = Snapshot.decode(snapshots(tmp_path)[-1].read_bytes())
     assert (held.kraft_version, held.voters) == (1, VoterSet([voter]))
 
@@ -82,7 +78,7 @@ async def test_the_next_start_reads_the_snapshot_and_what_follows(
     await first.register()
     for number in range(12):
         await first.create(f"topic-{number}", 4)
-    await until(lambda: snapshots(tmp_path))
+    await eventually(lambda: snapshots(tmp_path))
     await first.create("after", 2)
     records = list(snapshot_records(first.quorum.image))
     await first.stop()
@@ -105,11 +101,11 @@ async def test_retention_removes_all_but_the_newest_and_the_log_before_it(
     for number in range(40):
         await node.create(f"topic-{number}", 4)
         seen.update(path.name for path in snapshots(tmp_path))
-    await until(lambda: len(seen | {path.name for path in snapshots(tmp_path)}) > 1)
-    await until(lambda: len(snapshots(tmp_path)) == 1)
+    await eventually(lambda: len(seen | {path.name for path in snapshots(tmp_path)}) > 1)
+    await eventually(lambda: len(snapshots(tmp_path)) == 1)
     records = list(snapshot_records(node.quorum.image))
     end_offset, _ = parse_snapshot_name(snapshots(tmp_path)[0].name) or (0, 0)
-    await until(lambda: node.quorum._log.log_start_offset == end_offset)
+    await eventually(lambda: node.quorum._log.log_start_offset == end_offset)
     await node.stop()
     second = await make_node(**settings(1 << 30, **keys))
     assert list(snapshot_records(second.quorum.image)) == records
@@ -145,10 +141,10 @@ async def test_a_disk_that_does_not_take_it_costs_nothing_else(
 
 async def test_none_is_taken_in_the_middle_of_a_transaction(make_node: Any, tmp_path: Path) -> None:
     node = await make_node(**settings(1))
-    await until(lambda: snapshots(tmp_path) and node.quorum._snapshots._writing.done())
+    await eventually(lambda: snapshots(tmp_path) and node.quorum._snapshots._writing.done())
     before = snapshots(tmp_path)
     await node.quorum.committed(node.quorum.append([BeginTransactionRecord(name="many")]))
     await node.quorum.committed(node.quorum.append([NoOpRecord()]))
     assert snapshots(tmp_path) == before
     await node.quorum.committed(node.quorum.append([EndTransactionRecord()]))
-    await until(lambda: len(snapshots(tmp_path)) > len(before))
+    await eventually(lambda: len(snapshots(tmp_path)) > len(before))

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
 from uuid import UUID
 
 import pytest
 from harness.broker import free_port
 from harness.quorum_hosts import CLUSTER_ID, QuorumProcess, node_settings, values
+from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
@@ -24,12 +24,6 @@ from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snaps
 
 Voters = dict[int, QuorumProcess]
 STRANGER = (9, UUID(int=9))
-
-
-async def until(condition: Callable[[], Any]) -> None:
-    async with asyncio.timeout(30):
-        while not condition():  # noqa: ASYNC110  # nobody tells
-            await asyncio.sleep(0.01)
 
 
 def first_fetch(cluster_id: str | None, epoch: int, *, max_wait_ms: int) -> FetchRequest:
@@ -67,7 +61,7 @@ class Quorum:
         return next((p for p in self.running.values() if p.quorum.is_leader), None)
 
     async def elected(self) -> QuorumProcess:
-        await until(self.leader)
+        await eventually(self.leader)
         leader = self.leader()
         assert leader is not None
         return leader
@@ -92,7 +86,7 @@ async def test_a_stopped_leader_is_followed_by_another_and_catches_up_again(
 ) -> None:
     first = await quorum.elected()
     offset = await first.write("a", "1")
-    await until(lambda: all(p.quorum.image.offset >= offset for p in quorum.running.values()))
+    await eventually(lambda: all(p.quorum.image.offset >= offset for p in quorum.running.values()))
     stopped = first.quorum.node_id
     await quorum.stop(stopped)
     second = await quorum.elected()
@@ -100,7 +94,7 @@ async def test_a_stopped_leader_is_followed_by_another_and_catches_up_again(
     offset = await second.write("b", "2")
     await quorum.start(stopped)
     again = quorum.running[stopped].quorum
-    await until(lambda: again.image.offset >= offset)
+    await eventually(lambda: again.image.offset >= offset)
     assert values(again.image) == {"a": "1", "b": "2"}
     assert again.leader_id == second.quorum.node_id
     assert not any(process.failures for process in quorum.running.values())
@@ -157,7 +151,7 @@ async def test_what_strangers_are_told(quorum: Quorum) -> None:
 async def test_who_does_not_lead_names_the_leader(quorum: Quorum) -> None:
     leader = (await quorum.elected()).quorum
     others = [p.quorum for p in quorum.running.values() if p.quorum is not leader]
-    await until(lambda: all(other.leader_id == leader.node_id for other in others))
+    await eventually(lambda: all(other.leader_id == leader.node_id for other in others))
     channel = await quorum.open(others[0].node_id)
     fetch = first_fetch(None, leader.leader_epoch, max_wait_ms=500)
     told = await channel.call(fetch, FetchResponse, 10)

@@ -8,8 +8,9 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from harness.waiting import eventually
 from unit.network.regions import DATA, MIB, every_way
-from unit.network.rig import OTHER, framed, on_both_loops, run, turns, until
+from unit.network.rig import OTHER, framed, on_both_loops, run, turns
 from unit.security.tls.listeners import BROKER, listening
 
 from minikafka.runtime.local_disk import LocalDisk
@@ -82,7 +83,7 @@ def test_a_client_that_takes_no_answers_is_served_no_more(loop_name: str) -> Non
             listener.client(buffers=1 << 16) as client,
         ):
             await client.send(framed(OTHER) * 30)
-            await until(lambda: bool(served))
+            await eventually(lambda: bool(served))
             await turns()
             assert len(served) < 15
             for _ in range(30):
@@ -110,7 +111,7 @@ def test_what_came_before_the_end_is_served(loop_name: str, says_goodbye: bool) 
             await client.raw.send(records + client.outgoing.read())
             if not says_goodbye:
                 client.sock.shutdown(1)
-            await until(lambda: not listener.server.connections)
+            await eventually(lambda: not listener.server.connections)
             assert served == [9002] * 20
 
     run(loop_name, main())
@@ -143,7 +144,7 @@ def test_a_server_that_stops_answers_and_says_goodbye(loop_name: str) -> None:
             listener.client() as client,
         ):
             await client.send(framed(OTHER))
-            await until(lambda: bool(waiting))
+            await eventually(lambda: bool(waiting))
             asyncio.get_running_loop().call_soon(waiting[0].answer, [b"last"])
             await listener.server.drain(30)
             assert await client.answer() == b"last"

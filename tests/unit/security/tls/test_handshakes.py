@@ -9,8 +9,9 @@ from random import Random
 
 import pytest
 from harness.certificates import Identity, client_context
+from harness.waiting import eventually
 from unit.network import rig
-from unit.network.rig import OTHER, framed, on_both_loops, run, turns, until
+from unit.network.rig import OTHER, framed, on_both_loops, run, turns
 from unit.security.tls.listeners import (
     BROKER,
     MUTUAL,
@@ -126,7 +127,7 @@ async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> 
     async with listening(BROKER.inline()) as listener:
         with pytest.raises(ssl.SSLCertVerificationError):
             await listener.principal(client_context(Identity("CN=other")))
-        await until(lambda: not listener.server.connections)
+        await eventually(lambda: not listener.server.connections)
     assert "the other end has sent the alert: unknown ca" in caplog.text
 
 
@@ -160,7 +161,7 @@ async def test_a_damaged_hello_costs_one_line(caplog) -> None:
                 await raw.send(hello)
                 raw.sock.shutdown(1)
                 await raw.read_to_the_end()
-        await until(lambda: not listener.server.connections)
+        await eventually(lambda: not listener.server.connections)
     assert ["failed the TLS handshake" in line for line in caplog.messages] == [True] * 60
 
 
@@ -229,7 +230,7 @@ def test_a_rush_of_handshakes_holds_up_nobody(loop_name: str) -> None:
             served = await stack.enter_async_context(listener.client())
             await served.ask(OTHER)
             rush = [await stack.enter_async_context(rig.client(listener.port)) for _ in range(200)]
-            await until(lambda: len(listener.server.connections) == 201)
+            await eventually(lambda: len(listener.server.connections) == 201)
             hello = TlsClient(rush[0], client_context(ROOT)).hello()
             for each in rush:
                 each.sock.send(hello)
