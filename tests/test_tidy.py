@@ -15,6 +15,7 @@ EVERYWHERE: tuple[Rule, ...] = (rules.sizes, rules.names)
 PRODUCT: tuple[Rule, ...] = (
     *EVERYWHERE,
     rules.docstring,
+    rules.error_numbers,
     rules.repeatable,
     rules.supervised,
     rules.waiting,
@@ -27,7 +28,7 @@ PRODUCT: tuple[Rule, ...] = (
 RULES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("minikafka/*", PRODUCT),
     ("clients/*", PRODUCT),
-    ("bench/*", (*EVERYWHERE, rules.docstring, rules.exceptions)),
+    ("bench/*", (*EVERYWHERE, rules.docstring, rules.error_numbers, rules.exceptions)),
     ("tests/unit/*/test_*.py", (*EVERYWHERE, rules.honest_tests)),
     ("tests/property/test_*.py", (*EVERYWHERE, rules.honest_tests)),
     ("tests/scenarios/test_*.py", (*EVERYWHERE, rules.honest_tests)),
@@ -239,6 +240,9 @@ PLANTED = {
     "a class of 26 methods": "'''doc'''\nclass C:\n"
     + "".join(f"    def f{n}(self): pass\n" for n in range(26)),
     "no docstring": "x = 1\n",
+    "an error number": "'''Raises `KafkaError`: 3, 6.'''\n",
+    "an error number in a sentence": "'''doc'''\ndef f():\n    '''It fails with 14.'''\n",
+    "an error number beside its name": "'''Return NOT_CONTROLLER (41).'''\n",
     "wall time": "'''doc'''\nimport time\nx = time.time()\n",
     "monotonic time under another name": "'''doc'''\nfrom time import monotonic as m\nx = m()\n",
     "a clock handed on, not called": "'''doc'''\nimport time as t\nclock = t.perf_counter\n",
@@ -288,7 +292,7 @@ NOTHING: Mapping[str, str] = {}
 
 class C:
     async def f(self, source: random.Random, now_ms: int) -> float:
-        '''Docstrings may be long.'''
+        '''Raises `NOT_CONTROLLER` in version 3, or fails with 10,000 records after 30 s.'''
         async with asyncio.timeout(1):
             try:
                 await self.wait(asyncio.get_running_loop().time())

@@ -12,6 +12,8 @@ from functools import cached_property
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from minikafka.protocol.errors import ErrorCode
+
 FILE_LINES_MAX = 600  # Without docstrings.
 FUNCTION_LINES_MAX = 70  # Without its docstring.
 CLASS_METHODS_MAX = 25
@@ -195,6 +197,24 @@ def docstring(module: Module) -> Iterator[Offence]:
     """Every room and every file says what it is for. An empty file needs no words."""
     if module.source.strip() and not ast.get_docstring(module.tree):
         yield Offence(1, "no module docstring")
+
+
+_NUMBER = r"\d{1,3}(?![\w%-]|[.,]\d| (?:ms|s|bytes|[KMG]iB)\b)"
+_ERROR_NUMBER = re.compile(
+    # "Raises KafkaError 42", "error code 3", "fails with 14"
+    rf"(?:Error`?|\b[Ee]rrors?(?: codes?)?|\b[Rr]aises?|\b(?:fails?|refused|rejected) with)"
+    rf":? \(?(?P<bare>{_NUMBER})"
+    # "UNKNOWN_TOPIC_ID (100)", "76 UNSUPPORTED_COMPRESSION_TYPE"
+    rf"|(?P<before>[A-Z_]{{5,}})`?,? \(?{_NUMBER}|(?<![\w.-])\d{{1,3}} \(?`?(?P<after>[A-Z_]{{5,}})"
+)
+
+
+def error_numbers(module: Module) -> Iterator[Offence]:
+    """Docstrings name Kafka's errors, because few readers know their numbers."""
+    for line, text in module.docstrings:
+        for found in _ERROR_NUMBER.finditer(" ".join(text.split())):
+            if found["bare"] or (found["before"] or found["after"]) in ErrorCode.__members__:
+                yield Offence(line, f"{found[0]!r}: name the error, without its number")
 
 
 def names(module: Module) -> Iterator[Offence]:

@@ -1,0 +1,96 @@
+"""Checks that the links and source paths in the documentation lead somewhere."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+FOLDERS = ("bench", "clients", "docs", "minikafka", "tests")
+# A source path in the docs may start at any package, as long as a file's path ends with it.
+SOURCE_PATH = re.compile(r"`((?:\w+/)+\w+\.py)`")
+LINK = re.compile(r"\]\(([^)\s]+)\)")
+PAGE_IN_CODE = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
+
+
+def files(pattern: str) -> list[Path]:
+    nested = (path for folder in FOLDERS for path in (ROOT / folder).rglob(pattern))
+    return sorted(
+        path
+        for path in (*ROOT.glob(pattern), *nested)
+        if not {"node_modules", "results"}.intersection(path.relative_to(ROOT).parts)
+    )
+
+
+def prose(page: Path) -> str:
+    """Return the text of a Markdown page without its code blocks."""
+    return re.sub(r"(?ms)^ *```.*?^ *```", "", page.read_text(encoding="utf-8"))
+
+
+@cache
+def anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub generates for the headings of a page."""
+    headings = (LINK.sub("]", text) for text in re.findall(r"(?m)^#+ (.*)", prose(page)))
+    slugs = Counter(re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings)
+    return {f"{slug}-{n}" if n else slug for slug, count in slugs.items() for n in range(count)}
+
+
+def links(page: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the file and the anchor of each relative link of a page."""
+    for link in LINK.findall(re.sub(r"`[^`\n]*`", "", prose(page))):
+        if not re.match(r"\w+:", link):
+            path, _, anchor = link.partition("#")
+            yield (page.parent / path).resolve() if path else page, anchor
+
+
+def exists(target: Path, anchor: str) -> bool:
+    return target.exists() and (not anchor or anchor in anchors(target))
+
+
+def test_links_between_pages_are_not_broken() -> None:
+    broken = [
+        f"{page.relative_to(ROOT)}: {target.name}#{anchor}"
+        for page in files("*.md")
+        for target, anchor in links(page)
+        if not exists(target, anchor)
+    ]
+    assert not broken, "\n".join(broken)
+
+
+def test_pages_named_in_the_code_exist() -> None:
+    broken = [
+        f"{source.relative_to(ROOT)}: {link}"
+        for source in (*files("*.py"), *files("*.js"), *files("*.yml"))
+        for link in PAGE_IN_CODE.findall(source.read_text(encoding="utf-8"))
+        if not exists(ROOT / link.partition("#")[0], link.partition("#")[2])
+    ]
+    assert not broken, "\n".join(broken)
+
+
+def test_source_files_named_in_the_docs_exist() -> None:
+    sources = [path.as_posix() for path in files("*.py")]
+    missing = [
+        f"{page.relative_to(ROOT)}: {path}"
+        for page in files("*.md")
+        for path in SOURCE_PATH.findall(prose(page))
+        if not any(source.endswith(f"/{path}") for source in sources)
+    ]
+    assert not missing, "\n".join(missing)
+
+
+def test_every_page_is_reachable_from_the_readme() -> None:
+    reached, pending = set(), [ROOT / "README.md"]
+    while pending:
+        page = pending.pop()
+        if page.suffix == ".md" and page.exists() and page not in reached:
+            reached.add(page)
+            pending += (target for target, _ in links(page))
+    unreachable = [page.name for page in (ROOT / "docs").rglob("*.md") if page not in reached]
+    assert unreachable == []
+
+
+def test_a_missing_page_or_heading_is_noticed(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text("# Rolling `restart`\n[a](#rolling-restart) [b](#restart) [c](other.md)\n")
+    assert [exists(*link) for link in links(page)] == [True, False, False]
