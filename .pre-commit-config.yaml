@@ -1,0 +1,18 @@
+# Install the hooks with `pre-commit install`. They call the Makefile, so they use the same tool
+# versions as CI.
+default_install_hook_types: [pre-commit, pre-push]
+repos:
+  - repo: local
+    hooks:
+      - id: format
+        name: make format
+        entry: make format
+        language: system
+        pass_filenames: false
+        stages: [pre-commit]
+      - id: check
+        name: make check quick
+        entry: make check quick
+        language: system
+        pass_filenames: false
+        stages: [pre-push]
