@@ -1,31 +1,37 @@
-# Each target does all of its own set-up: `make run` and `make test` work on a fresh machine with
-# Python ≥ 3.11 and make. The environment is made once and again when pyproject.toml changes.
-PYTHON ?= $(firstword $(foreach name,python3 python3.13 python3.12 python3.11 python3.14,\
+# Each target installs what it needs, so `make run` and `make test` work on a fresh machine with
+# Python ≥ 3.11 and make. The virtual environment is updated when pyproject.toml changes.
+PYTHON ?= $(firstword $(foreach name,python3 python3.13 python3.12 python3.11 python3.14 python3.15,\
 	$(shell $(name) -c 'import sys; print("$(name)" if sys.version_info >= (3, 11) else "")' 2>/dev/null)))
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check $(PIP_ARGS)
 PYTEST := $(BIN)/python -m pytest --quiet
+# Many tests wait for broker processes, so four workers keep two cores busy.
+PARALLEL_PYTEST := $(PYTEST) -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder
+LONG_PYTEST := $(PYTEST) --timeout=3600
 
-# Every test process reads what the first of them has compiled.
+# The tests start many processes, which are much faster with cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help run test check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit bench answers clean
+.PHONY: help run quick test test-slow check format sdk-pythons foreign interop browser console robustness trials sdk-failovers soak cluster-kills exactly-once mixed operating security setting-effects tools metrics test-kit bench answers clean
 
 ##@ Every day
 
-help:  ## what there is to make
+help:  ## list the targets
 	@sed -n -e 's/^##@ \(.*\)/\1:/p' -e 's/^\([a-z-]*\):.*## /  \1\t/p' Makefile | expand -t 20
 
-run: $(VENV)/.run  ## a broker on 127.0.0.1:9092 with its data in ./data
+run: $(VENV)/.run  ## start a broker on 127.0.0.1:9092, with its data in ./data
 	@exec $(BIN)/minikafka-broker --banner --override log.dirs=./data \
 		--override listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:0
 
-test: $(VENV)/.test  ## unit, property, scenario, conformance tests and the Python clients
-	$(PYTEST) -p no:anyio -n 4 --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+quick: $(VENV)/.test  ## run the fast unit tests, for the edit loop; under a minute
+	$(PYTEST) -p no:anyio -n 2 --dist loadfile -m 'not slow' tests/unit $(PYTEST_ARGS)
 
-check: $(VENV)/.check  ## format, lint, types, layering, tidiness
+test: $(VENV)/.test  ## run the tests, except for the slowest; about five minutes
+	$(PARALLEL_PYTEST) -m 'not slow' $(PYTEST_ARGS)
+
+check: $(VENV)/.check  ## check formatting, lint, types, import layers, style rules and links
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
@@ -34,92 +40,95 @@ check: $(VENV)/.check  ## format, lint, types, layering, tidiness
 	PYTHONPATH=tests $(BIN)/python -m harness.typed_examples
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks
 	$(BIN)/lint-imports
-	$(PYTEST) tests/test_tidy.py
+	$(PYTEST) tests/test_tidy.py tests/test_docs.py
 
-format: $(VENV)/.check  ## lay out the code and apply safe fixes
+format: $(VENV)/.check  ## format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix --exit-zero --quiet .
 	$(BIN)/ruff format .
 	PYTHONPATH=tests $(BIN)/python -m harness.page_checks --write
 
-clean:  ## everything that was made, but not ./data
+clean:  ## remove everything that was built, but keep ./data
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	rm -rf bench/results build dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-##@ Before a merge (with check and test, this is .ci/run)
+##@ Before a merge (.ci/run runs these, after check and test)
 
-sdk-pythons: $(VENV)/.test  ## the SDK's quick tests on the oldest and the newest Python found, on each loop
+test-slow: $(VENV)/.test  ## run the tests that `make test` leaves out
+	$(PARALLEL_PYTEST) -m slow --timeout=600 $(PYTEST_ARGS)
+
+sdk-pythons: $(VENV)/.test  ## run the SDK's quick tests on the oldest and newest Python found, on each event loop
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_pythons $(SDK_PYTHONS_ARGS)
 
-foreign: $(VENV)/.test  ## install the foreign clients and Apache Kafka
+foreign: $(VENV)/.test  ## install the third-party clients and Apache Kafka
 	PYTHONPATH=tests $(BIN)/python -m harness.foreign
 
-interop: foreign  ## foreign clients and Apache Kafka's own tools; what is absent is a failure
+interop: foreign  ## test with third-party clients and Apache Kafka's tools; a missing tool is a failure
 	$(PYTEST) -m 'interop and not mixed and not kills and not secured' -n 3 --dist loadfile --no-loadscope-reorder \
-		tests/interop $(PYTEST_ARGS)
+		--timeout=600 tests/interop $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) -m 'not own_broker' tests/cluster/test_sdk_*.py
 
-browser: $(VENV)/.browser  ## every page of the console and one scene, in Chromium
+browser: $(VENV)/.browser  ## test every page of the console and one scene in Chromium
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.chromium
-	$(PYTEST) tests/browser $(PYTEST_ARGS)
+	$(PYTEST) --timeout=600 tests/browser $(PYTEST_ARGS)
 
 ##@ Long runs, minutes to half an hour each (see tests/README.md)
 
-robustness: $(VENV)/.test  ## 100,000 bad requests over all APIs
+robustness: $(VENV)/.test  ## send 100,000 malformed requests across all APIs
 	PYTHONPATH=tests $(BIN)/python -m long_runs.robustness --frames 100000 $(ROBUSTNESS_ARGS)
 
-trials: $(VENV)/.test  ## every await of the SDK while its broker is killed, stopped or unreachable, 67 times each
+trials: $(VENV)/.test  ## kill, pause or disconnect the broker during every awaitable call of the SDK
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_trials --trials 67 $(TRIALS_ARGS)
 
-sdk-failovers: $(VENV)/.test  ## 30 nodes killed under the SDK's clients; every record is counted
+sdk-failovers: $(VENV)/.test  ## kill 30 nodes under the SDK's clients and account for every record
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_endurance.failovers $(FAILOVERS_ARGS)
 
-soak: $(VENV)/.test  ## twenty minutes of mixed load on the SDK, looking for leaks
+soak: $(VENV)/.test  ## put twenty minutes of mixed load on the SDK and look for leaks
 	PYTHONPATH=tests $(BIN)/python -m long_runs.sdk_endurance.soak $(SOAK_ARGS)
 
-mixed: foreign  ## Apache Kafka and minikafka in one cluster; about half an hour
-	$(PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
+mixed: foreign  ## run Apache Kafka and minikafka in one cluster; about half an hour
+	$(LONG_PYTEST) -m mixed tests/interop/mixed $(PYTEST_ARGS)
 
-operating: foreign  ## the steps of docs/operating.md, and the doctor on three nodes; a few minutes
-	$(PYTEST) tests/operating $(PYTEST_ARGS)
+operating: foreign  ## run the steps of docs/operating.md, and the doctor on three nodes; a few minutes
+	$(LONG_PYTEST) tests/operating $(PYTEST_ARGS)
 
-security: foreign  ## every client over every kind of listener and mechanism; a few minutes
-	$(PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)
+security: foreign  ## run every client over every listener type and SASL mechanism; a few minutes
+	$(LONG_PYTEST) -n 2 -m secured tests/interop $(PYTEST_ARGS)
 
-setting-effects: $(VENV)/.test  ## what settings do, on processes of Apache Kafka and minikafka; ten minutes
+setting-effects: $(VENV)/.test  ## check the effect of each setting on Apache Kafka and on minikafka; ten minutes
 	PYTHONPATH=tests $(BIN)/python -c 'from harness import apache; apache.install()'
-	$(PYTEST) -n 6 --dist worksteal tests/setting_effects/on_processes.py $(PYTEST_ARGS)
+	$(LONG_PYTEST) -n 6 --dist worksteal tests/setting_effects/on_processes.py $(PYTEST_ARGS)
 
-tools: foreign  ## Kafka's tools on a cluster of each kind, line by line; about three minutes
+tools: foreign  ## compare the output of Kafka's tools on both kinds of cluster; about three minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.tool_comparison $(TOOLS_ARGS)
 
-metrics: $(VENV)/.test  ## a real Prometheus scrapes three nodes under load; about two minutes
+metrics: $(VENV)/.test  ## let Prometheus scrape three nodes under load; about two minutes
 	PYTHONPATH=tests $(BIN)/python -m long_runs.metrics
 
-cluster-kills: $(VENV)/.test  ## three nodes killed 50 times, stopped and cut off under load; as root for the cuts
+cluster-kills: $(VENV)/.test  ## kill, pause and disconnect three nodes under load; disconnecting needs root
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults pauses
 	PYTHONPATH=tests $(BIN)/python -m long_runs.cluster_kills --faults cuts
 
-exactly-once: foreign  ## transactional services and a queue while three nodes are killed in turn; ten minutes
-	$(PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
+exactly-once: foreign  ## run transactional services and a queue while nodes are killed; ten minutes
+	$(LONG_PYTEST) -s -m kills tests/interop $(PYTEST_ARGS)
 
-console: browser foreign  ## all scenes, the console on Apache Kafka and on a huge cluster, its pictures
-	$(PYTEST) tests/long_runs/console/scenes.py $(PYTEST_ARGS)
+console: browser foreign  ## run all scenes, test the console on Apache Kafka and on a huge cluster, take screenshots
+	$(LONG_PYTEST) tests/long_runs/console/scenes.py $(PYTEST_ARGS)
 	MINIKAFKA_INTEROP_TARGET=kafka $(PYTEST) tests/cluster/console/test_on_any_broker_*.py $(PYTEST_ARGS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.pictures
 	PYTHONPATH=tests $(BIN)/python -m long_runs.console.huge
 
-test-kit: $(VENV)/.test  ## the wheel's pytest plugin in empty projects, and 100 runs with eight workers
+test-kit: $(VENV)/.test  ## try the wheel's pytest plugin in empty projects and with eight workers
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.installations $(KIT_PYTHONS)
 	PYTHONPATH=tests $(BIN)/python -m long_runs.kit.parallel_runs
 
 ##@ Measurements
 
-bench: $(VENV)/.bench  ## beside Apache Kafka, and the experiments: one HTML page; about 25 minutes
+bench: $(VENV)/.bench  ## benchmark against Apache Kafka and write an HTML report; about 25 minutes
 	$(BIN)/python -m bench --report $(BENCH_ARGS)
 
-answers: $(VENV)/.bench  ## renew docs/answers, on a quiet machine; 6 to 14 minutes
+answers: $(VENV)/.bench  ## regenerate docs/answers; needs a quiet machine and 6 to 14 minutes
 	$(BIN)/minikafka bench run $(or $(ANSWERS),all) --full --results docs/answers/runs
 	$(BIN)/minikafka bench report --results docs/answers/runs --markdown docs/answers --strict
 
@@ -137,11 +146,11 @@ $(VENV)/.test: pyproject.toml | $(VENV)/.made
 	@touch $@ $(VENV)/.run
 
 $(VENV)/.bench: pyproject.toml | $(VENV)/.made
-	@echo "Installing what the benchmark needs; it then prints its plan and how long it takes."
+	@echo "Installing the benchmark's dependencies. The benchmark then prints its plan and duration."
 	$(INSTALL) --editable '.[bench,test]'
 	@touch $@ $(VENV)/.run
 
-# Types are checked with the clients' own annotations, hence the packages of the tests.
+# The type checker needs the annotations of the third-party clients, which the test extra installs.
 $(VENV)/.check: $(VENV)/.test
 	$(INSTALL) 'pip>=25.1'
 	$(INSTALL) --group dev
