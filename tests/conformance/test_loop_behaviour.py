@@ -540,7 +540,7 @@ async def streams_work_on_it() -> None:
 CASES: tuple[Case, ...] = tuple(
     found
     for name, found in list(globals().items())
-    if asyncio.iscoroutinefunction(found) and name not in ("until", "connect", "pair")
+    if asyncio.iscoroutinefunction(found) and name not in ("eventually", "connect", "pair")
 )
 
 
