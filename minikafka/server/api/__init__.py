@@ -1,5 +1,6 @@
-"""The handlers of Kafka's APIs, one package for each family; `served_apis` says which is where.
+"""The handlers of Kafka's APIs, in one subpackage per API family.
 
-Handlers read the metadata image, use the partitions and coordinators of this broker, or pass the
-request on to the controller. `dispatch` calls them, and `services` has what they may reach.
+`served_apis` maps each API to its module. A handler reads the metadata image, uses this broker's
+partitions and coordinators, or forwards the request to the controller. The `dispatch` package calls
+the handlers, and `broker_services` provides the components that they use.
 """

@@ -1,6 +1,6 @@
-"""What a client may do, as the bit sets that Metadata, DescribeCluster and others carry (KIP-430).
+"""The authorized operations bit field of Metadata, DescribeCluster and other APIs (KIP-430).
 
-Without an authorizer everybody may do everything that makes sense for the resource.
+Without an authorizer, every client may perform all operations that apply to the resource.
 """
 
 from __future__ import annotations
@@ -14,11 +14,14 @@ if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
 NOT_ASKED: Final = -(2**31)
-"""The value of the field when the request did not ask for it."""
+"""The value of the authorized operations field when the client did not request the field."""
 
 
 def cluster_operations(caller: Caller, *, asked: bool) -> int:
-    """The field's value for the cluster: none for who may not describe it."""
+    """Return the bit field of the operations that the client may perform on the cluster.
+
+    The result is 0 if the client may not describe the cluster.
+    """
     if not asked:
         return NOT_ASKED
     if not caller.may(Right.DESCRIBE_CLUSTER):

@@ -1,4 +1,4 @@
-"""Listing what all coordinators of a broker have, which may be a hundred thousand of anything."""
+"""Builds the responses to ListGroups and ListTransactions, which can have 100,000 entries."""
 
 from __future__ import annotations
 
@@ -27,10 +27,11 @@ def answer_with_all(
     of_shard: Callable[[Any], Iterable[Struct | None]],
     make_response: Callable[[EncodedArray], Message],
 ) -> Steps[None]:
-    """Answer with the elements of every shard, once all that was seen of them is committed.
+    """Collect entries from every coordinator shard and respond once the state read is committed.
 
-    `of_shard` gives None for each one that is left out. All fails with 14 or 16 if one coordinator
-    is loading or has moved away.
+    `of_shard` yields the entries of one shard, and None for each entry that is filtered out. The
+    whole request fails with COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any shard is loading
+    or has moved to another broker.
     """
     coordinators, listed = list(runtime.contexts()), EncodedArray()
     encode = compile_element_encoder(response_class(context.api_key), element_type, context.version)
@@ -38,7 +39,7 @@ def answer_with_all(
         coordinator.require_active()
         for element in of_shard(coordinator.shard):
             if element is not None:
-                encode(element, listed.append)  # bytes are nothing to the garbage collector
+                encode(element, listed.append)  # The garbage collector ignores bytes.
             yield
 
     def combine(errors: list[KafkaError | None]) -> Message:

@@ -1,7 +1,7 @@
-"""Which APIs are served on which listener, and by which module.
+"""The tables that map each API to its handler module, for broker and controller listeners.
 
-A new API that the broker answers is added to `SERVED`. Commands of the controller come from the
-list in `controller/commands.py`.
+To add a broker API, add it to `SERVED`. The controller's commands are taken from
+`controller_core/commands.py`.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ _TOKENS = dict.fromkeys(
     ),
     "minikafka.server.api.admin.delegation_tokens",
 )
-# Which module serves an API to clients, and on the controllers' listener; what stands here is
-# advertised there. One module serves the controller's commands on both, save those that this broker
-# has to judge first. A module, with its message classes, is imported when its first request comes:
-# a client touches about fifteen APIs, and importing all would be a third of the broker's start
-# (ADR 16).
+# `SERVED` lists the APIs of client listeners and `SERVED_BY_CONTROLLER` those of controller
+# listeners. A listener advertises exactly the APIs in its table. One module handles all controller
+# commands, except those that the broker must validate first. A handler module and its message
+# classes are imported on the first request, because a client uses only about fifteen APIs and
+# importing all of them would take a third of the broker's startup time (ADR 16).
 SERVED: dict[ApiKey, str] = {
     **{key: module for key, module in _COMMANDS.items() if key in ADVERTISED_BROKER},
     **_TOKENS,
@@ -115,7 +115,7 @@ SERVED_BY_CONTROLLER: dict[ApiKey, str] = {
 
 
 def served_apis(*, controller: bool = False) -> dict[ApiKey, tuple[int, int]]:
-    """key -> advertised (min, max) version of every API served on such a listener, by key."""
+    """Return the advertised version range of each API of a broker or controller listener."""
     if controller:
         return {key: ADVERTISED_CONTROLLER[key] for key in sorted(SERVED_BY_CONTROLLER)}
     return {key: ADVERTISED_BROKER[key] for key in sorted(SERVED)}

@@ -1,6 +1,6 @@
-"""The parts of a node that handlers use, and that are no handlers themselves.
+"""The long-lived components of a node that request handlers use.
 
-`node_services` puts them together. They create topics on first use, hand out producer ids, remember
-departed brokers, and speak to other brokers about `transactions`. None of them sees a client's
-request or connection.
+The components create topics on first use, allocate producer ids, track departed brokers, manage
+share partitions and send transaction requests to other brokers. `node_services` assembles them.
+They do not handle client requests or connections themselves.
 """

@@ -1,4 +1,4 @@
-"""The log's lines on who was refused what (Kafka's `kafka.authorizer.logger`)."""
+"""Logs authorization failures, like Kafka's `kafka.authorizer.logger`."""
 
 from __future__ import annotations
 
@@ -18,25 +18,29 @@ _MAX_NAME: Final = 255
 
 
 class AuditLog:
-    """Refused clients try again at once, so each refusal is told once in `WINDOW_S`."""
+    """Logs each distinct denial at most once per `WINDOW_S`, as denied clients retry rapidly."""
 
     __slots__ = ("_clock", "_told", "_window_end")
 
     def __init__(self, clock: Callable[[], float]) -> None:
-        """`clock` is in seconds."""
+        """`clock` returns the current time in seconds."""
         self._clock = clock
         self._told: set[str] = set()
         self._window_end = clock() + WINDOW_S
 
     def denied(self, principal: str, host: str, right: Right, name: str) -> None:
-        """A request was refused, as a whole or in a part, for want of `right` on `name`."""
+        """Log that a principal was denied a permission on the resource `name`."""
         self._tell(
             f"{principal!r} from {host} is denied {right.operation.name} on "
             f"{right.resource_type.name} {name[:_MAX_NAME]!r}"
         )
 
     def too_early(self, principal: str) -> None:
-        """Voters that refuse each other in this way never elect a leader, so it says what helps."""
+        """Log that a principal was denied because the controller has not loaded the ACLs yet.
+
+        Voters that deny each other for this reason never elect a leader, so the message names the
+        fix.
+        """
         self._tell(
             f"{principal!r} is refused until this controller has loaded the ACLs; the principals "
             "of controllers must be in super.users"

@@ -1,7 +1,7 @@
-"""Topics that are created when a client first asks for them (`auto.create.topics.enable`).
+"""Automatic creation of topics on first use (`auto.create.topics.enable`).
 
-The creation goes to the controller like any client's CreateTopics, and nobody waits for it. Further
-requests for a topic while its creation is under way start no second one.
+The broker sends an ordinary CreateTopics request to the controller in the background. While that
+request is in flight, further requests for the same topic do not start another creation.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _SETTINGS_FOR_ONE_BROKER: Final = {
 
 
 class AutoTopicCreationManager:
-    """Has topics created; a topic whose creation is on its way is not asked for again."""
+    """Creates topics in the background, with at most one request in flight per topic."""
 
     __slots__ = ("_controller", "_failures", "_inflight", "_quiet_until", "_scope", "_settings")
 
@@ -58,13 +58,15 @@ class AutoTopicCreationManager:
         self._inflight: dict[str, None] = {}
         self._quiet_until: dict[str, float] = {}
         self._failures: dict[str, str] = {}
-        """Why topics of streams groups were not created, until they may be tried again."""
+        """The error for each streams topic whose creation failed, kept until it may be retried."""
 
     def create_topics(
         self, names: Sequence[str], client_id: str | None, caller: Caller | None = None
     ) -> None:
-        """Start the creation of these topics: with the rights of `caller`, who has asked for them,
-        or as this node's own for a coordinator.
+        """Start creating the topics with the broker's default settings.
+
+        The controller authorizes the creation for `caller`. If `caller` is None, as for a
+        coordinator's internal topic, the request is made on behalf of this node.
         """
         topics = [creatable_topic(name, self._settings) for name in names]
         self._start(topics, client_id, caller, pause_s=0)
@@ -76,9 +78,10 @@ class AutoTopicCreationManager:
         caller: Caller,
         pause_s: float,
     ) -> dict[str, str]:
-        """The same for the internal topics of a streams group, whatever the setting says.
+        """Start creating the internal topics of a streams group.
 
-        Returns why the last attempt has failed, by topic; such a one rests for `pause_s`.
+        This ignores `auto.create.topics.enable`. Return the error message of each topic whose last
+        attempt failed. A failed topic is not retried for `pause_s` seconds.
         """
         failures = {t.name: self._failures[t.name] for t in topics if t.name in self._failures}
         self._start([t for t in topics if t.name not in failures], client_id, caller, pause_s)
@@ -111,7 +114,7 @@ class AutoTopicCreationManager:
         try:
             response = await self._controller.handle(request, version, client_id, caller)
         except KafkaError as error:
-            # There is no response to put it in: the client was told that the topic is unknown.
+            # The error can only be logged, because the client already has its response.
             logger.warning("topics %s were not created: %s", ", ".join(topics), error)
             failures = dict.fromkeys(topics, error.message)
         else:
@@ -126,14 +129,14 @@ class AutoTopicCreationManager:
                 asyncio.get_running_loop().call_later(pause_s, self._failures.pop, name, None)
 
     def _report(self, response: CreateTopicsResponse, client_id: str | None) -> dict[str, str]:
-        """Log what became of each topic; returns the reason for each that was not created."""
+        """Log the result for each topic and return the error messages of the failed topics."""
         failures = {}
         for result in response.topics:
             name, code, reason = result.name, result.error_code, result.error_message or ""
             if code == ErrorCode.NONE:
                 line = "topic %s was created automatically: client %s has asked for it"
                 logger.info(line, name, client_id)
-            elif code != ErrorCode.TOPIC_ALREADY_EXISTS:  # by another broker, just now
+            elif code != ErrorCode.TOPIC_ALREADY_EXISTS:  # Another broker won the race.
                 failures[name] = reason or f"error {code}"
                 if self._is_news(name):
                     line = "topic %s was not created: error %d, %s"
@@ -141,7 +144,10 @@ class AutoTopicCreationManager:
         return failures
 
     def _is_news(self, name: str) -> bool:
-        """A coordinator's topic is asked for twice a second for as long as it is missing."""
+        """Return whether a failure to create the topic should be logged now.
+
+        Failures for coordinator topics are rate-limited, because clients retry twice a second.
+        """
         if name not in _SETTINGS_FOR_ONE_BROKER:
             return True
         now = asyncio.get_running_loop().time()
@@ -151,17 +157,20 @@ class AutoTopicCreationManager:
 
 
 def _remedy(topic: str, code: int) -> str:
-    """A file for one broker that predates share groups lacks their keys, for example."""
+    """Return advice to append to the log message if an internal topic needs more brokers.
+
+    For example, a single-broker config file that predates share groups lacks their settings.
+    """
     if code != ErrorCode.INVALID_REPLICATION_FACTOR or topic not in _SETTINGS_FOR_ONE_BROKER:
         return ""
     return f" Unless more brokers are to come, set {_SETTINGS_FOR_ONE_BROKER[topic]}, and restart."
 
 
 def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:
-    """The topic `name` as this broker's settings want it when nobody said more than the name.
+    """Return the definition with which the topic `name` is created automatically.
 
-    Kafka's own topics have settings of their own, so that `num.partitions` may change without
-    moving a single group to another coordinator.
+    Internal topics have separate settings, so changing `num.partitions` does not move any group to
+    another coordinator.
     """
     if name == CONSUMER_OFFSETS_TOPIC:
         return _topic(

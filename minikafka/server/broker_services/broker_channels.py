@@ -1,10 +1,12 @@
-"""Requests of this broker to others, and to itself: the coordinators' way to leaders and back.
+"""Sends the requests that coordinators and partition leaders exchange between brokers.
 
-What is for this broker itself goes to the handler, without a connection and in the same turn of the
-loop. To every other broker there is one connection, opened with the first request and closed when
-that broker registers anew or is fenced: a machine that has lost its power closes none.
+A request to this broker itself is passed directly to its handler, in the same event loop iteration.
+For each other broker there is one connection, which the first request opens. The connection is
+closed when that broker registers again or is fenced, because a machine that loses power does not
+close its connections.
 
-`BatchedRequests` sends what many transactions or queues want of one broker in one request.
+`BatchedRequests` combines the work of many transactions or share partitions into one request per
+broker.
 """
 
 from __future__ import annotations
@@ -30,15 +32,15 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 OnResponse = Callable[[Any], None]
-"""Gets the response message, or the ChannelError that came instead."""
+"""A callback that receives the response, or a `ChannelError` if the request failed."""
 ServeOwn = Callable[[Message, OnResponse], None]
-"""Has this broker's own handler answer a request."""
+"""A function that passes a request to this broker's own handler."""
 
 
 class BrokerChannels:
-    """Owns the connections, by broker id.
+    """The connections from this broker to the other brokers.
 
-    The broker's dispatcher sets `serve_own`, before any coordinator is loaded.
+    The broker's dispatcher sets `serve_own` before any coordinator is loaded.
     """
 
     serve_own: ServeOwn
@@ -57,11 +59,11 @@ class BrokerChannels:
         self._connections: dict[int, _Connection] = {}
 
     def is_own(self, broker_id: int) -> bool:
-        """Whether this is the broker itself."""
+        """Return whether `broker_id` is the id of this broker."""
         return broker_id == self._settings.node_id
 
     def send(self, broker_id: int, request: Message, on_response: OnResponse) -> None:
-        """Have `on_response` called exactly once, perhaps before this returns."""
+        """Send a request and call `on_response` exactly once, possibly before returning."""
         if self.is_own(broker_id):
             self.serve_own(request, on_response)
             return
@@ -73,12 +75,12 @@ class BrokerChannels:
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Close what leads to a process that is gone."""
+        """Close the connections to brokers that were fenced, removed or restarted."""
         for connection in self._connections.values() if delta.changed_brokers else ():
             connection.close_if_gone()
 
     def close(self) -> None:
-        """Close all connections; what is in flight fails."""
+        """Close all connections and fail the requests in flight."""
         for connection in self._connections.values():
             connection.close("this broker stops")
 
@@ -89,17 +91,18 @@ async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
         response = await answer
     except ChannelError as error:
         response = error
-    except UnsupportedVersion as error:  # an older broker, whose version lacks what we ask for
+    except UnsupportedVersion as error:  # The other broker is too old for this request.
         response = UnsupportedApi(str(error))
     on_response(response)
 
 
 class BatchedRequests(Generic[T]):
-    """What waits for each broker: while it has one request, the others become the next.
+    """Batches items into requests, with at most one request in flight per remote broker.
 
-    Responses name what they are about by a key; so two items with the same `key_of` go in two
-    requests, and so do two whose `kind_of` differs. `on_response` gets the broker's id, the items
-    and the response, or a ChannelError.
+    Items that arrive while a request is in flight are sent in the next request. Responses identify
+    items by key, so items with the same `key_of` go into separate requests, as do items whose
+    `kind_of` differs. `on_response` receives the broker id, the items, and the response or a
+    `ChannelError`.
     """
 
     def __init__(
@@ -119,7 +122,7 @@ class BatchedRequests(Generic[T]):
         self._busy: dict[int, None] = {}
 
     def add(self, broker_id: int, item: T) -> None:
-        """Send `item` with the next request to this broker."""
+        """Queue `item` for the next request to the given broker."""
         self._waiting.setdefault(broker_id, []).append(item)
         self._send_waiting(broker_id)
 
@@ -135,7 +138,7 @@ class BatchedRequests(Generic[T]):
             if self._kind_of(each) != kind or sent.setdefault(self._key_of(each), each) is not each
         ]
         items = list(sent.values())
-        if not self._channels.is_own(broker_id):  # which may take any number at a time
+        if not self._channels.is_own(broker_id):  # Local requests are not limited.
             self._busy[broker_id] = None
 
         def received(response: Any) -> None:
@@ -147,7 +150,7 @@ class BatchedRequests(Generic[T]):
 
 
 class _Connection:
-    """The connection to one broker; requests share it."""
+    """A connection to one broker, opened on demand and shared by all requests to that broker."""
 
     def __init__(
         self,
@@ -165,7 +168,7 @@ class _Connection:
         self._channel: Channel | None = None
 
     async def call(self, request: Message) -> Message:
-        """The answer; raises ChannelError."""
+        """Send a request and return its response. Raises `ChannelError` on failure."""
         timeout_s = self._settings.request_timeout_ms / 1000
         channel = await self._connected(timeout_s)
         return await channel.call(request, response_class(request.api_key), timeout_s)

@@ -1,4 +1,4 @@
-"""What handlers ask of the active controller."""
+"""The interface through which request handlers reach the active controller."""
 
 from __future__ import annotations
 
@@ -9,17 +9,18 @@ from minikafka.server.security.authorizer.caller import Caller
 
 
 class Controller(Protocol):
-    """The way to the active controller: in this process, or over the network.
+    """Sends requests to the active controller, which may be in this process or on another node.
 
-    The answer comes after its records are committed; if the controller is in this process, they are
-    applied to this broker's image, too. Raises `KafkaError` when the whole request is refused.
+    The response arrives after the request's records are committed. If the controller is in this
+    process, the records have also been applied to this broker's metadata image by then.
     """
 
     async def handle(
         self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
-        """Decide `request` and return its response message.
+        """Execute `request` on the active controller and return the response.
 
-        `caller` is the client whose request this is, and by whose rights it goes; None: our own.
+        The request is authorized for `caller`, or for this node if `caller` is None. Raises
+        `KafkaError` if the whole request fails.
         """
         ...

@@ -1,9 +1,10 @@
-"""Brokers whose process has just ended stay in Metadata for about as long as with Kafka (ADR 10).
+"""Keeps a stopped broker in Metadata responses for about as long as Kafka would (ADR 10).
 
-A transactional producer of librdkafka (since 2.10) that sees its group coordinator disappear from
-Metadata before it has looked for the new one waits for the old one without end. Kafka leaves it
-seconds for that; here a broker is fenced within a fraction of one. Only the list of brokers is
-affected, and only in clusters that use transactions: leaders and coordinators move at once.
+Since librdkafka 2.10, a transactional producer hangs if its group coordinator disappears from
+Metadata before the producer has looked up the new coordinator. Kafka takes seconds to fence a
+broker, which is enough time, but minikafka takes a fraction of a second. The grace period affects
+only the list of brokers, and only in clusters that use transactions. Leaders and coordinators still
+move immediately.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _HEARTBEATS_OF_A_SHUTDOWN = 2
 
 
 class DepartedBrokers:
-    """Contains the ids of fenced brokers that Metadata still lists."""
+    """The set of ids of fenced brokers that Metadata responses still list."""
 
     __slots__ = ("_grace_periods", "_scope", "_settings", "_unfenced")
 
@@ -39,7 +40,7 @@ class DepartedBrokers:
         return broker_id in self._grace_periods
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow a committed change of the metadata."""
+        """Start a grace period for each broker that a metadata change has fenced."""
         if not delta.changed_brokers:
             return
         before, self._unfenced = self._unfenced, _unfenced(image)
@@ -62,7 +63,11 @@ class DepartedBrokers:
         del self._grace_periods[broker.broker_id]
 
     async def _refuses_connections(self, broker: BrokerImage) -> bool:
-        """False for a stalled or unreachable broker: it was listed until its session expired."""
+        """Return whether the broker's port refuses connections, which means that it has exited.
+
+        A stalled or unreachable broker needs no grace period, because it was listed until its
+        session expired.
+        """
         endpoint = broker.endpoint(self._settings.inter_broker_listener_name)
         if endpoint is None:
             return False
@@ -70,7 +75,7 @@ class DepartedBrokers:
         try:
             async with asyncio.timeout(_CONNECT_TIMEOUT_S):
                 transport, _ = await connect(asyncio.Protocol, endpoint.host, endpoint.port)
-        except OSError as error:  # a TimeoutError is one
+        except OSError as error:  # This includes TimeoutError.
             return is_refusal(error)
         transport.abort()
         return False

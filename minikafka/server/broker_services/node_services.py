@@ -1,4 +1,4 @@
-"""What handlers may reach: the parts of this node, each made and owned by its module."""
+"""Containers that give request handlers access to the components of this node."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class NodeServices:
-    """What the handlers of every listener may reach, the controller's among them."""
+    """The components that are available to handlers on both broker and controller listeners."""
 
     def __init__(
         self,
@@ -70,33 +70,35 @@ class NodeServices:
             )
 
     def has_caught_up(self) -> bool:
-        """Whether `image` has all from before this start. A broker gets its services only then."""
+        """Return whether `image` includes all metadata that was committed before startup.
+
+        This is always true on a broker, which creates its services only after catching up.
+        """
         return True
 
     @property
     def node_id(self) -> int:
-        """This node's id."""
         return self.settings.node_id
 
 
 class ControllerServices(NodeServices):
-    """What the handlers of the controller's listener may reach.
+    """The components that are available to handlers on a controller listener.
 
-    Its `controller` only decides in this process: who is not the active controller says so.
+    Here `controller` never forwards a request. A standby controller returns NOT_CONTROLLER.
     """
 
     def __init__(self, quorum: RaftManager, **of_node: Any) -> None:
-        """`of_node`: what `NodeServices` takes."""
+        """The keyword arguments are passed on to `NodeServices`."""
         super().__init__(**of_node)
         self.quorum = quorum
 
     def has_caught_up(self) -> bool:
-        """The controllers' listener is open from the start: the quorum needs it."""
+        """Return whether the quorum has caught up. The controller listener opens before that."""
         return self.quorum.has_caught_up()
 
 
 class BrokerServices(NodeServices):
-    """What the handlers of the clients' listeners may reach; one per broker."""
+    """The components that are available to handlers on a broker's client listeners."""
 
     def __init__(
         self,
@@ -106,7 +108,7 @@ class BrokerServices(NodeServices):
         purgatory: Purgatory,
         **of_node: Any,
     ) -> None:
-        """`of_node`: what `NodeServices` takes."""
+        """The remaining keyword arguments are passed on to `NodeServices`."""
         super().__init__(**of_node)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions
@@ -145,14 +147,14 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def share_group_states(self) -> GroupStates:
-        """The group coordinators' way to the share coordinators; loaded as late as `share`."""
+        """The component that creates and deletes share group state, imported on first use."""
         from minikafka.server.broker_services.share.group_states import GroupStates
 
         return GroupStates(self.groups, self.share.persister, self.image, self.scope)
 
     @cached_property
     def share(self) -> ShareManagers:
-        """What serves share groups; a broker that has none never loads it (ADR 16)."""
+        """The components that serve share groups, imported on first use (ADR 16)."""
         from minikafka.server.broker_services.share.managers import ShareManagers
 
         return ShareManagers(

@@ -1,7 +1,7 @@
-"""Producer ids: this broker hands them out of blocks that the controller allocates to it.
+"""Assigns producer ids from blocks that the controller allocates to this broker.
 
-An id is never given out twice in the life of a cluster: the controller writes the end of each
-block to the metadata log before it answers, and a broker that restarts asks for a new block.
+An id is never reused in the life of a cluster. The controller writes the end of each block to the
+metadata log before it responds, and a restarted broker requests a new block.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.api")
 
-# Kafka's own figures: the next block is fetched when 100 ids are left, a failure is tried again
-# after 50 ms.
+# These values match Kafka's: prefetch the next block when 100 ids are left, and retry a failed
+# request after 50 ms.
 _PREFETCH_BELOW = 100
 _RETRY_BACKOFF_S = 0.05
 _VERSION = 0
 
 
 class ProducerIdManager:
-    """The ids of the present block, and the next block on its way.
+    """Hands out ids from the current block and prefetches the next block.
 
-    `start()` fetches the first block as soon as the broker is registered, so that no producer ever
-    sees that there was none.
+    The broker calls `start()` as soon as it is registered, so the first producer normally finds a
+    block ready.
     """
 
     __slots__ = ("_controller", "_fetching", "_image", "_next", "_node_id", "_reserve", "_scope")
@@ -46,19 +46,19 @@ class ProducerIdManager:
         self._image = image
         self._controller = controller
         self._scope = scope
-        self._next = range(0)  # what is left of the present block
-        self._reserve: range | None = None  # the next block, whole
+        self._next = range(0)  # The unused ids of the current block.
+        self._reserve: range | None = None  # The prefetched next block.
         self._fetching = False
 
     def start(self) -> None:
-        """Fetch a block unless one is here or on its way."""
+        """Request a block of ids unless one is available or already requested."""
         if not self._next:
             self._fetch()
 
     def next(self) -> int:
-        """A producer id that nobody had before.
+        """Return an unused producer id.
 
-        Raises `KafkaError` 14 while there is no block; clients try again.
+        Raises COORDINATOR_LOAD_IN_PROGRESS, which clients retry, while no block is available.
         """
         if not self._next and self._reserve is not None:
             self._next, self._reserve = self._reserve, None
@@ -81,7 +81,8 @@ class ProducerIdManager:
                 try:
                     block = await self._ask()
                 except KafkaError as error:
-                    # Nobody waits for this answer: producers are told 14 meanwhile.
+                    # Producers that find no id get COORDINATOR_LOAD_IN_PROGRESS until this
+                    # succeeds.
                     logger.info("no block of producer ids yet: %s", error)
                     await asyncio.sleep(_RETRY_BACKOFF_S)
                 else:

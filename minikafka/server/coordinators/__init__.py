@@ -1,10 +1,11 @@
-"""Coordinators: replicated state machines on the partitions of Kafka's internal topics.
+"""Coordinators, which are replicated state machines stored in Kafka's internal topics.
 
-`decision` is what an operation comes to, `timer` keeps deadlines, `runtime` runs a shard for each
-partition that this broker leads. The shards: `group`, consumer groups and committed offsets
-(`__consumer_offsets`); `transaction` (`__transaction_state`); `share` (`__share_group_state`).
+`runtime` runs one shard for each internal partition that this broker leads. `decision` defines the
+result of an operation, and `timer` tracks deadlines. There are three kinds of shard: `group` for
+groups and committed offsets (`__consumer_offsets`), `transaction` (`__transaction_state`) and
+`share` (`__share_group_state`).
 
-A further coordinator is a class with the methods of `runtime.interfaces.CoordinatorShard`, and a
-function like `group_service.group_coordinators` that names its topic and settings. It is written
-without clock, disk and sockets; what it replays from the log is all it knows after a failover.
+To add a coordinator, write a class that implements `runtime.interfaces.CoordinatorShard`, and a
+function like `group_service.group_coordinators` that supplies its topic and settings. A shard uses
+no clock, disk or socket. After a failover it knows only what it replays from the log.
 """

@@ -1,7 +1,8 @@
-"""The result of a coordinator's operation: records to append, and responses to send afterwards.
+"""The result of a coordinator operation: records to append and responses to send afterwards.
 
-One operation may answer many requests: the last JoinGroup of a generation answers all that wait.
-So each response names the waiter that it is for; waiters that are not named go on waiting.
+One operation can answer many requests. For example, the last JoinGroup of a rebalance answers all
+waiting members. Each response is therefore paired with its waiter, and waiters without a response
+keep waiting.
 """
 
 from __future__ import annotations
@@ -13,64 +14,65 @@ from minikafka.protocol.types import Message
 from minikafka.server.state_machine import decision
 
 TOMBSTONES_AT_ONCE: Final = 1000
-"""A shard may stop at so many for deleted topics, and is then asked again."""
+"""A shard may stop after this many tombstones for deleted topics. The runtime then calls it again.
+"""
 
 
 class CurrentTime(NamedTuple):
-    """When an operation is decided, by both clocks."""
+    """The time of an operation on both the monotonic clock and the wall clock."""
 
     monotonic_ms: int
-    """Loop time: for deadlines and sessions."""
+    """The event loop's time, which is used for deadlines and sessions."""
     wall_ms: int
-    """Since 1970: for timestamps and retention."""
+    """The Unix time, which is used for timestamps and retention."""
 
 
 class CoordinatorRecord(NamedTuple):
-    """A record of a coordinator's topic; without a value it is a tombstone."""
+    """A record of a coordinator's topic. A record whose value is None is a tombstone."""
 
     key: Message
     value: Message | None
     version: int = 0
     offset: int = -1
-    """Its place in the log, when it is replayed of a topic that is not compacted."""
+    """The record's offset in the log, set only when replaying a topic that is not compacted."""
 
 
 class Waiter(Protocol):
-    """A request that waits for its answer; gets exactly one."""
+    """A pending request. The coordinator calls either `answer` or `fail` on it, exactly once."""
 
     def answer(self, response: Any) -> None:
-        """The response, or this waiter's part of one."""
+        """Deliver the response, or this waiter's part of a combined response."""
         ...
 
     def fail(self, error: KafkaError) -> None:
-        """The request is refused as a whole."""
+        """Fail the whole request with `error`."""
         ...
 
 
 Answer = tuple[Waiter, Any]
-"""(who, the response or a part of one, or the KafkaError that refuses it)"""
+"""A waiter and either its response or the `KafkaError` that fails it."""
 
 
 class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
-    """Records, and answers to any number of waiters; filled while an operation is decided."""
+    """The records and responses that a coordinator operation collects while it runs."""
 
     __slots__ = ("log_lines", "producer")
 
     def __init__(self) -> None:
         super().__init__([], [])
         self.producer: tuple[int, int] | None = None
-        """(id, epoch) of the producer of whose transaction the records are a part."""
+        """The producer id and epoch, if the records belong to a transaction."""
         self.log_lines: tuple[tuple[str, tuple[object, ...]], ...] = ()
 
     @property
     def answers(self) -> list[Answer]:
-        """Whom to answer, and what; without records, when everything before is committed."""
+        """The responses to send once these records and all earlier ones are committed."""
         return self.response
 
     def log(self, template: str, *arguments: object) -> None:
-        """Have a line logged when the records are written; as `Logger.info` takes it."""
+        """Log a message once the records are written. The arguments are as for `Logger.info`."""
         self.log_lines += ((template, arguments),)
 
     def answer(self, waiter: Waiter, response: Any) -> None:
-        """Answer `waiter` when the records are committed."""
+        """Send `response` to `waiter` once the records are committed."""
         self.response.append((waiter, response))

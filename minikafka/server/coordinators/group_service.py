@@ -1,4 +1,4 @@
-"""The group coordinators of a broker: one for each partition of `__consumer_offsets` it leads."""
+"""Sets up a broker's group coordinators, one per led partition of `__consumer_offsets`."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 def group_coordinators(
     settings: BrokerSettings, random: Random, broker: BrokerParts
 ) -> CoordinatorRuntime[GroupCoordinatorShard]:
-    """None is loaded yet: that is for `start`."""
+    """Create the runtime of the group coordinators. No shard is loaded until `start` is called."""
 
     def make_shard() -> GroupCoordinatorShard:
-        # Late, for it would add a tenth to the start (ADR 16).
+        # Imported on first use, because it would add a tenth to the startup time (ADR 16).
         from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
 
         return GroupCoordinatorShard(settings, random, broker.image)

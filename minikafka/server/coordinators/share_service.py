@@ -1,4 +1,4 @@
-"""The share coordinators of a broker: one for each partition of `__share_group_state` it leads."""
+"""Runs a broker's share coordinators, one per partition of `__share_group_state` that it leads."""
 
 from __future__ import annotations
 
@@ -18,13 +18,16 @@ logger = logging.getLogger("minikafka.coordinators")
 
 
 class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
-    """Their topic is neither compacted nor has it a retention time: they prune it themselves."""
+    """The runtime of the share coordinators, which also prunes their logs.
+
+    Pruning is necessary because the topic has neither compaction nor a retention time.
+    """
 
     __slots__ = ("_prune_interval_ms",)
 
     def __init__(self, settings: BrokerSettings, broker: BrokerParts) -> None:
         def make_shard() -> ShareCoordinatorShard:
-            # Late: most brokers never serve a queue (ADR 16).
+            # Imported on first use, because most brokers never serve a share group (ADR 16).
             from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
 
             return ShareCoordinatorShard(settings, broker.image)
@@ -39,7 +42,7 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         self._prune_interval_ms = settings.share_coordinator_state_topic_prune_interval_ms
 
     def start(self) -> None:
-        """Load every shard that is led here, and prune their logs from now on."""
+        """Load the shards that this broker leads and start pruning their logs periodically."""
         super().start()
         self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
 
@@ -53,7 +56,7 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
 
 class _Pruning:
-    """Moves the start of a log, once the snapshots that replace what is below are committed."""
+    """A `Waiter` that advances a log's start offset once the newer snapshots are committed."""
 
     def __init__(self, replica: Any, broker: BrokerParts) -> None:
         self._replica = replica

@@ -1,7 +1,8 @@
-"""Deadlines of a coordinator: kept as values, watched by the runtime.
+"""Stores a coordinator shard's deadlines as plain values, which the runtime polls.
 
-A heartbeat moves its member's deadline without touching the heap: an entry that falls due too early
-goes back with the deadline that holds by then. So a thousand members cost the event loop one timer.
+A heartbeat postpones its member's deadline without touching the heap. If a heap entry comes due too
+early, it is pushed again with the current deadline. A thousand members therefore need only one
+event loop timer.
 """
 
 from __future__ import annotations
@@ -10,38 +11,38 @@ from heapq import heappop, heappush
 from itertools import count
 
 Key = tuple[str, ...]
-"""What the deadline is for: a kind, then the names of group and member."""
+"""Identifies a timer by its kind, a group id and, for some kinds, a member id."""
 
 
 class CoordinatorTimer:
-    """Deadlines in loop time (ms) by key."""
+    """A set of deadlines by key, in milliseconds of event loop time."""
 
     __slots__ = ("_due", "_heap", "_numbers", "_queued")
 
     def __init__(self) -> None:
         self._due: dict[Key, int] = {}
-        # When the earliest heap entry of a key falls due.
+        # The time of each key's earliest heap entry.
         self._queued: dict[Key, int] = {}
         self._heap: list[tuple[int, int, Key]] = []
         self._numbers = count()
 
     def schedule(self, key: Key, due_ms: int) -> None:
-        """Give `key` a deadline, instead of the one it may have."""
+        """Set the deadline of `key`, replacing any previous deadline."""
         self._due[key] = due_ms
         queued_ms = self._queued.get(key)
         if queued_ms is None or due_ms < queued_ms:
             self._push(key, due_ms)
 
     def cancel(self, key: Key) -> None:
-        """`key` has no deadline any more."""
+        """Remove the deadline of `key`, if it has one."""
         self._due.pop(key, None)
 
     def due(self, key: Key) -> int | None:
-        """The deadline of `key`."""
+        """Return the deadline of `key`, or None if it has none."""
         return self._due.get(key)
 
     def take(self, key: Key, now_ms: int) -> bool:
-        """Whether the deadline of `key` has passed; then it has none any more."""
+        """Remove the deadline of `key` if it has passed, and return whether it had."""
         due_ms = self._due.get(key)
         if due_ms is None or due_ms > now_ms:
             return False
@@ -49,11 +50,11 @@ class CoordinatorTimer:
         return True
 
     def next_deadline_ms(self) -> int | None:
-        """When to look for due deadlines, at the latest; None without any."""
+        """Return the earliest time at which a deadline can expire, or None if there are none."""
         return self._heap[0][0] if self._heap else None
 
     def pop_expired(self, now_ms: int) -> Key | None:
-        """The next key whose deadline has passed, without its deadline; None when all are later."""
+        """Remove and return the next key whose deadline has passed, or None if there is none."""
         while self._heap and self._heap[0][0] <= now_ms:
             queued_ms, _, key = heappop(self._heap)
             if self._queued.get(key) != queued_ms:

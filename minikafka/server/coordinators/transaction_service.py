@@ -1,6 +1,4 @@
-"""The transaction coordinators of a broker: one for each partition of `__transaction_state` it
-leads.
-"""
+"""Sets up a broker's transaction coordinators, one per led partition of `__transaction_state`."""
 
 from __future__ import annotations
 
@@ -28,9 +26,9 @@ def transaction_coordinators(
     new_producer_id: Callable[[], int],
     markers: Callable[[], Waiter],
 ) -> CoordinatorRuntime[TransactionCoordinatorShard]:
-    """None is loaded yet: that is for `start`.
+    """Create the runtime of the transaction coordinators. No shard is loaded until `start`.
 
-    `new_producer_id` and what `markers` returns are those of `TransactionRules`.
+    `new_producer_id` and the result of `markers` are passed to each shard's `TransactionRules`.
     """
 
     def transaction_version() -> int:

@@ -1,5 +1,5 @@
-"""From a frame to its handler and back. The handlers themselves are in `api`.
+"""Routes request frames to the handlers in `api` and sends their responses.
 
-Every request passes `dispatcher`, which decodes it and makes its `context`. `handlers` says how a
-handler is declared and what becomes of its errors.
+`dispatcher` decodes every request and creates its `context`. `handlers` defines how a handler is
+registered and how its errors become responses.
 """

@@ -1,4 +1,4 @@
-"""One request as its handler sees it: header, connection, the services, the way of the response."""
+"""The context that a handler receives with each request: header, connection and services."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _CORRELATION_ID = Struct(">i")
 
 
 class NodeContext:
-    """A request to any listener."""
+    """The context of a request on either a broker listener or a controller listener."""
 
     __slots__ = (
         "api_key",
@@ -57,9 +57,9 @@ class NodeContext:
         self.encode = encode
 
     def encode_response(self, response: Message) -> list[Any]:
-        """`response` behind its header, as bytes and regions of files.
+        """Encode the response header and `response` as a list of bytes and file regions.
 
-        Raises `ProtocolError` when the version asked for cannot hold it.
+        Raises `ProtocolError` if the response cannot be encoded in the request's version.
         """
         header = _CORRELATION_ID.pack(self.correlation_id)
         parts: list[Any] = [header + b"\0" if self.response_header_version else header]
@@ -67,53 +67,53 @@ class NodeContext:
         return parts
 
     def send_response(self, response: Message) -> None:
-        """Answer the request; file regions stay regions."""
+        """Send the response to the client, without reading its file regions into memory."""
         self.exchange.answer(self.encode_response(response))
 
     def now_ms(self) -> int:
-        """The loop's time: the clock of liveness."""
+        """Return the event loop's monotonic time in milliseconds."""
         return int(self.services.loop.time() * 1000)
 
     @property
     def listener(self) -> str:
-        """Name of the listener the request came in on, which decides the endpoints it is told."""
+        """The name of the listener that received the request."""
         return self.exchange.connection.listener
 
     @property
     def local_address(self) -> tuple[str, int]:
-        """(host, port) the client reached this broker by."""
+        """The host and port on which the client connected to this node."""
         return self.exchange.connection.local
 
     @property
     def client_host(self) -> str:
-        """The address that the client came from."""
+        """The client's IP address."""
         return self.exchange.connection.peer[0]
 
     @property
     def principal(self) -> KafkaPrincipal:
-        """Who the client is."""
+        """The client's authenticated principal."""
         return self.exchange.connection.principal
 
     @property
     def caller(self) -> Caller:
-        """The client, to be asked about its rights."""
+        """The client as a `Caller`, with which handlers check its permissions."""
         connection = self.exchange.connection
         return Caller(connection.principal, connection.peer[0], self.services.authorizer)
 
     @property
     def who(self) -> str:
-        """The client, as the log names one who changes something."""
+        """A description of the client for log messages about changes that it makes."""
         return f"{self.principal} from {self.client_host}, client {self.client_id}"
 
     async def ask_controller(self, request: Message) -> Message:
-        """Have the active controller decide a client's request."""
+        """Send a request to the active controller for the client and return the response."""
         return await self.services.controller.handle(
             request, self.version, self.client_id, self.caller
         )
 
 
 class RequestContext(NodeContext):
-    """A request to the broker."""
+    """The context of a request on a broker listener."""
 
     __slots__ = ()
 
@@ -121,7 +121,7 @@ class RequestContext(NodeContext):
 
 
 class ControllerContext(NodeContext):
-    """A request to the controller."""
+    """The context of a request on a controller listener."""
 
     __slots__ = ()
 
@@ -129,12 +129,12 @@ class ControllerContext(NodeContext):
 
 
 class ForwardedContext(ControllerContext):
-    """A request inside an Envelope: it is the client's, and not the broker's who has brought it."""
+    """The context of a request in an Envelope, which has the original client's identity."""
 
     __slots__ = ("_caller",)
 
     def __init__(self, caller: Caller, *of_request: Any) -> None:
-        """`of_request`: what `NodeContext` takes."""
+        """The arguments after `caller` are passed on to `NodeContext`."""
         super().__init__(*of_request)
         self._caller = caller
 

@@ -1,6 +1,7 @@
-"""How the responses of coordinators come back: at once, when they are committed, or much later.
+"""The `Waiter` implementations with which coordinators send their responses.
 
-Nothing here waits: the coordinator calls what is handed to it with the request.
+A handler passes one of these objects to a coordinator and returns. The coordinator calls the object
+immediately, after replication, or much later, for example at the end of a rebalance.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ def _log_fenced(context: RequestContext, request: Any, error: KafkaError) -> Non
 
 
 class PendingResponse:
-    """The response to a request that one coordinator answers."""
+    """The pending response to a request that a single coordinator answers."""
 
     __slots__ = ("_context", "_refusal", "_request")
 
@@ -45,11 +46,10 @@ class PendingResponse:
         self._refusal = refusal
 
     def answer(self, response: Struct) -> None:
-        """Send the response."""
         respond(self._context, self._request, cast("Message", response), self._refusal)
 
     def fail(self, error: KafkaError) -> None:
-        """Send the refusal."""
+        """Send the API's error response for `error`."""
         if error.code in _FENCED:
             _log_fenced(self._context, self._request, error)
         refusal = self._refusal(self._context, self._request, error)
@@ -58,9 +58,9 @@ class PendingResponse:
 
 
 class CombinedResponse(PendingResponse):
-    """The response to a request that several coordinators answer in parts.
+    """The pending response to a request whose parts are answered by different coordinators.
 
-    `combine` makes it of the parts when the last of `count` has come.
+    When all `count` parts have arrived, `combine` builds the response from them.
     """
 
     __slots__ = ("_combine", "_missing", "_parts")
@@ -81,11 +81,11 @@ class CombinedResponse(PendingResponse):
             self.answer(combine([]))
 
     def part(self, index: int, refuse: Callable[[KafkaError], Any]) -> PartialResponse:
-        """What to hand to the coordinator of part `index`; `refuse` makes that part of an error."""
+        """Return the `Waiter` for part `index`. `refuse` converts an error into that part."""
         return PartialResponse(self, index, refuse)
 
     def add(self, index: int, part: object) -> None:
-        """Part `index` is known; the last one completes the response."""
+        """Store part `index`, and send the response if this was the last missing part."""
         self._parts[index] = part
         self._missing -= 1
         if not self._missing:
@@ -93,12 +93,11 @@ class CombinedResponse(PendingResponse):
 
 
 class LongResponse(CombinedResponse):
-    """The same for a request that may name every group there is: it is encoded in slices."""
+    """A `CombinedResponse` that may be very large and is therefore encoded in time slices."""
 
     __slots__ = ()
 
     def answer(self, response: Struct) -> None:
-        """Send the response."""
 
         def combined() -> Steps[Message]:
             yield
@@ -108,7 +107,7 @@ class LongResponse(CombinedResponse):
 
 
 class PartialResponse:
-    """One part of a `CombinedResponse`."""
+    """The `Waiter` for one part of a `CombinedResponse`."""
 
     __slots__ = ("_index", "_refuse", "_whole")
 
@@ -120,9 +119,7 @@ class PartialResponse:
         self._refuse = refuse
 
     def answer(self, response: object) -> None:
-        """This part is known."""
         self._whole.add(self._index, response)
 
     def fail(self, error: KafkaError) -> None:
-        """This part is refused."""
         self._whole.add(self._index, self._refuse(error))

@@ -1,8 +1,8 @@
-"""The one gate of a node: every request of every connection passes `Dispatcher.serve`.
+"""The single entry point for all requests that a node serves.
 
-It reads the header, checks the version, decodes the request and makes its context, which knows the
-connection. `Dispatcher.handle` then calls the handler and sends the response. While the cluster has
-quotas, a `Throttler` stands between the two.
+`Dispatcher.serve` reads the header, checks the version, decodes the request and creates its
+context. `Dispatcher.handle` then calls the handler and sends the response. If the cluster has
+client quotas, a `Throttler` runs between these two steps.
 """
 
 from __future__ import annotations
@@ -26,15 +26,14 @@ from minikafka.server.network.exchange import Exchange
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
 Interceptor = Callable[[Api, Any, Any], None]
-"""Takes a decoded request with its API and context; answers it, or hands it to `handle`."""
+"""A hook that receives each decoded request and either answers it or passes it to `handle`."""
 
 
 class Dispatcher:
-    """Serves the frames of one kind of listener: for clients, or for the quorum when its services
-    are the controller's.
+    """Serves the requests of broker listeners or controller listeners, depending on `services`.
 
-    `interceptor` gets every request in the place of `handle`. The test kit sets it, and so does
-    `metrics` for the few requests that it times.
+    If `interceptor` is set, it receives every request instead of `handle`. The test kit sets it,
+    and so does `metrics` for the few requests that it times.
     """
 
     __slots__ = (
@@ -50,7 +49,7 @@ class Dispatcher:
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
-        """`modules` names the module of each served API's handler."""
+        """`modules` maps each served API to the module that contains its handler."""
         is_controller = isinstance(services, ControllerServices)
         self.services: Any = services
         self.interceptor: Interceptor | None = None
@@ -65,9 +64,9 @@ class Dispatcher:
             services.channels.serve_own = self._serve_own_request
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """Decode and handle one request frame (without its size prefix).
+        """Decode and handle one request frame, which excludes the size prefix.
 
-        Raises `ProtocolError` for what Kafka answers by closing the connection.
+        Raises `ProtocolError` for a request on which Kafka would close the connection.
         """
         try:
             key, version, correlation_id, client_id_size = unpack_fixed(frame)
@@ -102,7 +101,7 @@ class Dispatcher:
         (self.interceptor or self.handle)(api, context, request)
 
     def handle(self, api: Api, context: NodeContext, request: Message) -> None:
-        """Call the handler, and send what it returns, now or when that is ready."""
+        """Call the API's handler and send its response, immediately or once it is ready."""
         try:
             result = api.handler(context, request)
         except Exception as error:
@@ -120,7 +119,10 @@ class Dispatcher:
             self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
 
     def _serve_own_request(self, request: Message, on_response: Callable[[Message], None]) -> None:
-        """Answer this broker itself, without connection or codec, perhaps before this returns."""
+        """Serve a request from this broker to itself, without a connection or encoding.
+
+        `on_response` may be called before this method returns.
+        """
         api = self._apis.get(request.api_key) or self._load(request.api_key)
         context = _OwnRequest(self.services, api, on_response)
         try:
@@ -134,7 +136,7 @@ class Dispatcher:
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:
-        """ApiVersions, which must be answered in any version, in the body of version 0."""
+        """Answer an ApiVersions request of an unsupported version with a v0 error response."""
         encode = api.codec(0)[1]
         context = self._make_context(
             self.services, exchange, api.key, 0, correlation_id, None, 0, encode
@@ -166,7 +168,7 @@ class Dispatcher:
 
 
 class _OwnRequest(RequestContext):
-    """In the newest version, as between brokers of one release."""
+    """The context of a request from this broker to itself, which uses the newest API version."""
 
     def __init__(
         self, services: BrokerServices, api: Api, on_response: Callable[[Message], None]
@@ -182,7 +184,7 @@ class _OwnRequest(RequestContext):
         return THIS_NODE
 
     def send_response(self, response: Message) -> None:
-        """Hand the response over as it is."""
+        """Pass the response to the callback without encoding it."""
         self._on_response(response)
 
 
@@ -196,7 +198,8 @@ def _why_not_served(api: Api, version: int) -> str:
 
 
 def _is_clients_fault(error: Exception) -> bool:
-    """Whether Kafka would close the connection: what the client sent cannot be understood. What we
-    made and cannot be written is our own fault.
+    """Return whether `error` means that the request is malformed, which closes the connection.
+
+    A response that cannot be encoded is the broker's fault and does not count.
     """
     return isinstance(error, ProtocolError) and not isinstance(error, UnencodableMessage)

@@ -1,16 +1,17 @@
-"""How the handler of an API is declared, and what becomes of the errors it raises.
+"""Registration of API handlers and conversion of their errors into responses.
 
-A handler takes `(context, request message)` and returns the response message, an awaitable of one,
-or None when it answers the exchange itself (Produce with acks=0, a parked Fetch). One whose work
-grows with the cluster is a generator, which yields after each item and returns the same (ADR 41).
-`KafkaError` becomes the response's error code in the dispatcher (the whole request) or in
-`per_item` (one topic, partition or group) and nowhere else. Whatever else a handler raises is a
-fault of ours: `error_response` logs it with its traceback and answers UNKNOWN_SERVER_ERROR in the
-API's own shape, as Kafka does, whether the handler failed at once, in a task or while its request
-was parked, or made a response that cannot be written. Only `ProtocolError`, a request that cannot
-be understood, closes the connection.
+A handler takes a context and a request. It returns the response, an awaitable of the response, or
+None if it responds by other means (Produce with acks=0, a delayed Fetch). A handler whose work
+grows with the size of the cluster is a generator that yields after each item and returns the
+response (ADR 41).
 
-No handler can be declared without the rights that its API takes (ADR 32).
+A `KafkaError` becomes an error code in the response, either in the dispatcher for the whole request
+or in `per_item` for one topic, partition or group. Any other exception is a bug in the broker.
+`error_response` logs its traceback and, like Kafka, responds with UNKNOWN_SERVER_ERROR. This also
+applies to failures in a task, in a delayed operation or while encoding the response. Only a
+`ProtocolError` for a malformed request closes the connection.
+
+Every handler must declare the permissions that its API requires (ADR 32).
 """
 
 from __future__ import annotations
@@ -41,8 +42,9 @@ logger = logging.getLogger("minikafka.api")
 
 Result = Message | Awaitable[Message | None] | Steps[Message | None] | None
 Handler = Callable[[Any, Any], Result]
-"""Takes a `RequestContext`, on the controller's listener a `ControllerContext`; what is served on
-both takes their common `NodeContext`."""
+"""A request handler. Its context is a `RequestContext` on broker listeners, a `ControllerContext`
+on controller listeners, or a `NodeContext` if it serves both.
+"""
 Refusal = Callable[[Any, Any, KafkaError], Message | None]
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
@@ -53,11 +55,13 @@ _NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
     ResourceType.GROUP: attrgetter("group_id"),
     ResourceType.TRANSACTIONAL_ID: attrgetter("transactional_id"),
 }
-"""The resources of which a request is about one as a whole, and where it names that one."""
+"""For each resource type that can apply to a whole request, a function that returns the resource
+name from the request.
+"""
 
 
 def refuse_with_error_code(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """The refusal of an API whose response has a top-level `error_code`."""
+    """Build the error response of an API whose response has a top-level `error_code`."""
     response = response_class(context.api_key)()
     response.error_code = int(error.code)  # type: ignore[attr-defined]  # checked when registered
     if hasattr(response, "error_message"):
@@ -71,15 +75,15 @@ def handles(
     needs: Sequence[Right] | None = None,
     checks: Sequence[Right] = (),
 ) -> Callable[[Handler], Handler]:
-    """Register the decorated function as its module's handler of `keys`.
+    """Register the decorated function as its module's handler for the APIs in `keys`.
 
-    `refusal(context, request, error)` makes the response to a request that is refused as a whole.
-    It may close the exchange instead and return None.
+    `refusal(context, request, error)` builds the response when the whole request fails. It may
+    instead close the connection and return None.
 
-    `needs` are the rights without which that happens before the handler is called: on the cluster,
-    or on the request's `group_id` or `transactional_id`. `checks` are those about which the handler
-    asks `context.caller` itself, for they concern single elements or have alternatives. An API that
-    is open to everybody says `needs=[]`.
+    `needs` lists the permissions that are checked before the handler is called. They apply to the
+    cluster or to the request's `group_id` or `transactional_id`. `checks` lists the permissions
+    that the handler itself checks with `context.caller`, because they apply to individual items or
+    have alternatives. An API that is open to all clients declares `needs=[]`.
     """
     assert needs is not None or checks, f"{keys} must state the rights that it needs"
 
@@ -111,7 +115,7 @@ def per_item(
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],
 ) -> list[Answer]:
-    """Serve each element of a request by itself, so that one bad element fails alone."""
+    """Call `serve` for each item of a request, and `refuse` for each item that raises an error."""
     answers = []
     for item in items:
         try:
@@ -126,7 +130,7 @@ def per_item_in_steps(
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],
 ) -> Steps[list[Answer]]:
-    """As `per_item`, for requests that may name all that there is."""
+    """Work like `per_item` but yield after each item, for requests that can be very large."""
     answers: list[Answer] = []
     for item in items:
         answers += per_item((item,), serve, refuse)
@@ -137,7 +141,7 @@ def per_item_in_steps(
 def error_response(
     context: NodeContext, request: Message | None, refusal: Refusal, error: Exception
 ) -> Message | None:
-    """The response to a request whose handler raised `error`; None when there is to be none."""
+    """Build the response to a request whose handler raised `error`, or None if it gets none."""
     if not isinstance(error, KafkaError):
         logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
         error = KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
@@ -145,7 +149,7 @@ def error_response(
 
 
 def respond(context: NodeContext, request: Message, response: Message, refusal: Refusal) -> None:
-    """Send `response`, or an error when it cannot be written in the version asked for."""
+    """Send `response`, or an error response if it cannot be encoded in the request's version."""
     try:
         context.send_response(response)
     except ProtocolError as error:
@@ -155,23 +159,28 @@ def respond(context: NodeContext, request: Message, response: Message, refusal: 
 
 
 class Api:
-    """One served API: its handler, its `rights`, how a refusal looks, its compiled codecs."""
+    """One served API with its handler, error response builder, permissions and compiled codecs."""
 
     __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal", "rights")
 
     def __init__(self, key: ApiKey, advertised: tuple[int, int], module: str) -> None:
-        """`module` has the handler; it is loaded now."""
+        """Import `module` and look up the handler that it registers for `key`."""
         import_module(module)
         self.key = key
         self.handler, self.refusal, self.rights = _registered[key, module]
-        # Produce is advertised from version 0, which only old librdkafka wants to see.
+        # Produce is advertised from v0 for old librdkafka clients, but those versions are not
+        # served.
         self.min_version = max(advertised[0], valid_versions(key)[0])
         self.max_version = advertised[1]
-        # version -> (decode request, encode response, request and response header versions)
+        # The request decoder, response encoder and both header versions, by API version.
         self.codecs: dict[int, tuple[Any, Any, int, int]] = {}
 
     def codec(self, version: int) -> tuple[Any, Any, int, int]:
-        """Compile on first use: a client touches about fifteen APIs in one version each."""
+        """Return the codec for an API version, compiling it on first use.
+
+        Compiling lazily saves time, because a client uses only about fifteen APIs in one version
+        each.
+        """
         found = self.codecs.get(version)
         if found is None:
             found = self.codecs[version] = (

@@ -1,4 +1,4 @@
-"""Responses that take long to make or to encode, and let others be served meanwhile (ADR 41)."""
+"""Builds and encodes large responses in time slices, so that other requests can run (ADR 41)."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import Refusal, error_response, respond
 
 _STRUCTS_AT_ONCE: Final = 2000
-"""So many are encoded in a millisecond or two."""
+"""The number of structs that can be encoded in one or two milliseconds."""
 
 
 def respond_in_slices(
     context: NodeContext, request: Message, work: Steps[Message | None], refusal: Refusal
 ) -> None:
-    """Do the work, then encode and send the response that it returns; None: it has answered."""
+    """Run `work` in time slices and send the response that it returns, unless that is None."""
     run_in_slices(_respond(context, request, work, refusal))
 
 
@@ -38,7 +38,7 @@ def _respond(
 
 
 def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Steps[None]:
-    """Put their bytes in the place of the elements of its arrays, one after the other."""
+    """Replace each array in `struct` with its encoded form, yielding after each element."""
     for name, element_type, elements in _unencoded_arrays(struct):
         encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
         for element in elements:
@@ -50,7 +50,7 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
 
 
 def _count(struct: Struct) -> int:
-    """The structs in its arrays, at any depth, that are to be encoded; it stops at too many."""
+    """Count the unencoded structs nested in `struct`, stopping early once there are too many."""
     count = 0
     for _, element_type, elements in _unencoded_arrays(struct):
         count += len(elements)
@@ -70,6 +70,6 @@ def _unencoded_arrays(struct: Struct) -> Iterator[tuple[str, type, list[Any]]]:
 
 @cache
 def _array_fields(struct_type: type) -> list[tuple[str, type]]:
-    """(name, type of the elements) of each array of structs."""
+    """Return the name and element type of each field that is an array of structs."""
     fields = fields_of(struct_type)
     return [(each.name, each.struct) for each in fields if each.is_array and each.struct]

@@ -1,4 +1,4 @@
-"""The header of a request, read in place: API key, version, correlation id, client id, tags."""
+"""Reads a request header (API key, version, correlation id, client id, tags) from a frame."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.primitives import uvarint
 
 FIXED_BYTES = 10
-"""API key, version, correlation id and the client id's length."""
+"""The size of the API key, version, correlation id and client id length."""
 unpack_fixed = Struct(">hhih").unpack_from
 
 
 def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[str | None, int]:
-    """The client id of `size` bytes (null has -1), and where the body begins.
+    """Return the client id and the position of the request body. A `size` of -1 means null.
 
-    Raises `ProtocolError` when the header passes the end of the frame.
+    Raises `ProtocolError` if the header is malformed or extends beyond the frame.
     """
     end = FIXED_BYTES + size
     if size == -1:
@@ -33,7 +33,7 @@ def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[s
 
 
 def _skip_tags(frame: memoryview, position: int) -> int:
-    """Position after the tagged fields of header version 2; nobody defines any so far."""
+    """Return the position after the tagged fields of a v2 header. Kafka defines no such tags."""
     try:
         count, position = uvarint(frame, position + 1, frame[position])
         for _ in range(count):

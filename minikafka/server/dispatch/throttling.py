@@ -1,8 +1,9 @@
-"""Applies the quotas of clients at the gate, while the cluster has any.
+"""Enforces client quotas in the dispatcher whenever the cluster has any.
 
-A client that is over one is answered at once and told a `throttle_time_ms`, for which its
-connection is not read (KIP-219). So who waits by itself does not wait twice, and who does not is
-held all the same. What brokers ask of each other is exempt.
+A client that exceeds a quota gets its response immediately, with a `throttle_time_ms`. The broker
+does not read from the connection during that time (KIP-219). A client that honors the throttle time
+is therefore not delayed twice, and a client that ignores it is still throttled. Requests between
+brokers are exempt.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ _SIZE_PREFIX_BYTES: Final = 4
 _BROKERS_ADD_PARTITIONS_SINCE: Final = 4
 _PERCENT_PER_NS: Final = 100 / 1e9
 _LOOK_EVERY_S: Final = 60.0
-"""A connection that was closed during a long throttle is let go after this."""
+"""The interval at which muted connections are checked, so that closed ones are released."""
 
 
 class Throttler:
-    """Owns a broker's meters, and the timers of the connections that are muted."""
+    """Measures clients' usage of their quotas and mutes connections that exceed them."""
 
     def __init__(self, services: BrokerServices) -> None:
         settings = services.settings
@@ -60,9 +61,10 @@ class Throttler:
         decode: Callable[[], tuple[Message, int]],
         size_bytes: int,
     ) -> None:
-        """Decode and handle a request of so many bytes, and charge its client.
+        """Decode and handle a request of `size_bytes` bytes and charge it to the client's quotas.
 
-        Request time is what this call takes. It is known afterwards, and holds up the next request.
+        The request time is the duration of this call. It is known only afterwards, so it throttles
+        the client's next request.
         """
         began_ns = self._clock.now_ns()
         request, _ = decode()
@@ -86,7 +88,7 @@ class Throttler:
             request_time[0].record(took_ns * _PERCENT_PER_NS, now_ms)
 
     def mute(self, connection: ClientConnection, throttle_time_ms: int) -> int:
-        """Read nothing for at least this long; returns the ms for which that is so."""
+        """Mute a connection for at least `throttle_time_ms` and return its remaining time in ms."""
         now = self._loop.time()
         until = self._muted_until.get(connection, now)
         if throttle_time_ms > 0 and not connection.closed:
@@ -98,14 +100,14 @@ class Throttler:
         return max(0, round((until - now) * 1000))
 
     def forget_usage(self) -> None:
-        """Every client begins anew, and is read again."""
+        """Reset all clients' usage and unmute their connections."""
         for meters in (self._produced, self.fetched, self._request_time):
             meters.clear()
         for connection in list(self._muted_until):
             self._unmute(connection)
 
     def _unmute_later(self, connection: ClientConnection, left_s: float) -> None:
-        delay_s = min(ceil(left_s * 1000) / 1000, _LOOK_EVERY_S)  # timers count in ms
+        delay_s = min(ceil(left_s * 1000) / 1000, _LOOK_EVERY_S)  # Round up to a whole millisecond.
         self._loop.call_later(delay_s, self._unmute_if_due, connection)
 
     def _unmute_if_due(self, connection: ClientConnection) -> None:
@@ -124,7 +126,7 @@ class Throttler:
 
 
 class MeteredContext(RequestContext):
-    """A request whose response tells how long its connection stays muted."""
+    """The context of a request that is subject to quotas. It sets the response's throttle time."""
 
     __slots__ = ("_throttler",)
 
@@ -142,21 +144,22 @@ class MeteredContext(RequestContext):
         self._throttler = throttler
 
     def meter(self, meters: Meters[Rate]) -> tuple[Rate, float] | None:
-        """The client's rate and limit, if it has such a quota."""
+        """Return the client's rate and limit for one type of quota, or None if it has no quota."""
         quotas = self.services.image.client_quotas
         return meters.of(quotas, self.principal.name, self.client_id or "", self.now_ms())
 
     def fetch_max_bytes(self, asked_bytes: int) -> int:
-        """No more than the quota allows after a quiet time, or the client would never be served."""
+        """Limit a fetch's size to the quota of an idle client, so that the fetch can succeed."""
         fetched = self._throttler.fetched
         if (found := self.meter(fetched)) is None:
             return asked_bytes
         return int(min(asked_bytes, found[1] * fetched.window.least_ms / 1000))
 
     def may_send(self, size_bytes: int) -> bool:
-        """Charge fetched records; or if they exceed the quota, throttle and charge nothing.
+        """Return whether fetched records may be sent, and charge them to the quota if so.
 
-        After a quiet time even a batch that exceeds it alone is sent, which Kafka never does.
+        A client that would exceed its quota is throttled. Unlike Kafka, the broker sends an idle
+        client a batch that exceeds the quota on its own.
         """
         if not size_bytes or (found := self.meter(self._throttler.fetched)) is None:
             return True
@@ -169,14 +172,17 @@ class MeteredContext(RequestContext):
         return True
 
     def charge_fetched(self, size_bytes: int) -> None:
-        """Charge records that are sent in any case, for they are acquired; throttle afterwards."""
+        """Charge acquired share records, which must be sent, and then throttle if necessary."""
         if size_bytes and (found := self.meter(self._throttler.fetched)) is not None:
             (rate, limit), now_ms = found, self.now_ms()
             rate.record(size_bytes, now_ms)
             self._throttler.mute(self.exchange.connection, rate.throttle_time_ms(limit, now_ms))
 
     def send_response(self, response: Any) -> None:
-        """The throttle time that the controller has named mutes the connection, too."""
+        """Set the response's throttle time and send it.
+
+        A throttle time that the controller has already set also mutes the connection.
+        """
         named_ms = getattr(response, "throttle_time_ms", None)
         if named_ms is not None:
             response.throttle_time_ms = self._throttler.mute(self.exchange.connection, named_ms)
@@ -184,7 +190,7 @@ class MeteredContext(RequestContext):
 
 
 def _is_exempt(context: RequestContext, request: Any) -> bool:
-    """Requests between brokers, and those of a client that has not logged in yet."""
+    """Return whether a request is between brokers or is ApiVersions before authentication."""
     if context.api_key == ApiKey.API_VERSIONS:
         connection = context.exchange.connection
         return connection.security.sasl is not None and connection.principal == ANONYMOUS
@@ -192,7 +198,7 @@ def _is_exempt(context: RequestContext, request: Any) -> bool:
 
 
 def _is_between_brokers(context: RequestContext, request: Any) -> bool:
-    """By its form, which any client can give it."""
+    """Return whether a request looks like one from a broker. The caller must authorize it."""
     key = context.api_key
     if key == ApiKey.FETCH:
         state = request.replica_state

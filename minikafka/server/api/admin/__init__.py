@@ -1,1 +1,1 @@
-"""The handlers of administration: configs, quotas, credentials, log directories, descriptions."""
+"""Handlers of the administrative APIs: configs, ACLs, quotas, credentials and log directories."""

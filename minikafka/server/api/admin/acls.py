@@ -1,8 +1,9 @@
-"""DescribeAcls (key 29), CreateAcls (30), DeleteAcls (31), each v1-3: KIP-140, KIP-290.
+"""Handlers of DescribeAcls (key 29), CreateAcls (key 30) and DeleteAcls (key 31), v1-3.
 
-Any node describes what its image has; changes are the controller's (`controller/access/acls.py`).
-Without an authorizer the answer is SECURITY_DISABLED. A filter or binding with a value that stands
-for "unknown" closes the connection.
+See KIP-140 and KIP-290. Any node can describe the ACLs in its metadata image, but only the
+controller changes them (`controller_core/access/acls.py`). If no authorizer is configured, the
+requests fail with SECURITY_DISABLED. The node closes the connection if a filter or binding contains
+an UNKNOWN enum value.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ _PERMISSIONS: Final = frozenset(PermissionType)
 
 @handles(ApiKey.DESCRIBE_ACLS, needs=[Right.DESCRIBE_CLUSTER])
 def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> DescribeAclsResponse:
-    """The ACLs that match, by resource pattern. Raises `KafkaError` 54."""
+    """Return the ACLs that match the filter, grouped by resource pattern.
+
+    Raises SECURITY_DISABLED if no authorizer is configured.
+    """
     _check_filter(request)
     if context.services.authorizer is None:
         raise KafkaError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
@@ -62,7 +66,7 @@ def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> Describ
 
 @handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
 def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[Message]:
-    """Have the active controller decide."""
+    """Validate the new ACLs and forward the request to the active controller."""
     for creation in request.creations:
         _check_known(
             creation.resource_type,
@@ -75,7 +79,7 @@ def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[M
 
 @handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
 def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> Awaitable[Message]:
-    """Have the active controller decide."""
+    """Validate the filters and forward the request to the active controller."""
     for wanted in request.filters:
         _check_filter(wanted)
     return context.ask_controller(request)
@@ -91,7 +95,7 @@ def _check_filter(wanted: AclFilter) -> None:
 
 
 def _check_known(resource_type: int, pattern_type: int, operation: int, permission: int) -> None:
-    """Raises `ProtocolError` for a value that this version of the protocol does not know."""
+    """Raise `ProtocolError` if any of the arguments is not a known value of its ACL enum."""
     if not (
         resource_type in _RESOURCE_TYPES
         and pattern_type in _PATTERN_TYPES

@@ -1,9 +1,10 @@
-"""IncrementalAlterConfigs (key 44, v0-1; KIP-339) and the older AlterConfigs (key 33, v0-2).
+"""Handlers of IncrementalAlterConfigs (key 44, v0-1; KIP-339) and AlterConfigs (key 33, v0-2).
 
-The first changes single keys, the second replaces all that is set. What only this broker can judge
-is judged here: the levels of its own loggers, and whether a broker may change a key while it runs.
-All else is the controller's: it keeps the configs of topics, brokers, groups and client metrics in
-the metadata log. Each resource is changed as a whole or not at all, and fails alone.
+IncrementalAlterConfigs changes individual keys, while AlterConfigs replaces all configs of a
+resource. The broker itself validates changes to its log levels and checks that broker settings can
+be changed without a restart. It then forwards the request to the controller, which stores the
+configs of topics, brokers, groups and client metrics in the metadata log. Each resource is changed
+atomically, and errors are reported per resource.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from minikafka.server.security.authorizer.rights import ALTER_CONFIGS, Right
 from minikafka.server.settings.alter import Alteration, Operation
 
 Outcome = tuple[int, str | None]
-"""(error code, error message)"""
+"""The error code and error message for one resource."""
 Result = TypeVar("Result")
 
 _FORWARDED_RESOURCES = (TOPIC_RESOURCE, BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE)
@@ -43,7 +44,7 @@ _DONE: Outcome = (0, None)
 def refuse_changes(
     context: NodeContext, request: incremental.IncrementalAlterConfigsRequest, error: KafkaError
 ) -> incremental.IncrementalAlterConfigsResponse:
-    """The error at every resource."""
+    """Build an IncrementalAlterConfigs response that reports `error` for every resource."""
     outcomes = [_failed(error)] * len(request.resources)
     return incremental.IncrementalAlterConfigsResponse(
         responses=_results(request, outcomes, incremental.AlterConfigsResourceResponse)
@@ -53,7 +54,7 @@ def refuse_changes(
 def refuse_replacement(
     context: NodeContext, request: replacing.AlterConfigsRequest, error: KafkaError
 ) -> replacing.AlterConfigsResponse:
-    """The error at every resource."""
+    """Build an AlterConfigs response that reports `error` for every resource."""
     outcomes = [_failed(error)] * len(request.resources)
     return replacing.AlterConfigsResponse(
         responses=_results(request, outcomes, replacing.AlterConfigsResourceResponse)
@@ -64,7 +65,7 @@ def refuse_replacement(
 async def incremental_alter_configs(
     context: RequestContext, request: incremental.IncrementalAlterConfigsRequest
 ) -> incremental.IncrementalAlterConfigsResponse:
-    """Set, delete, append to and subtract from single keys."""
+    """Apply SET, DELETE, APPEND and SUBTRACT operations to individual config keys."""
 
     def operations(resource: incremental.AlterConfigsResource) -> list[Alteration]:
         return [(c.name, c.config_operation, c.value) for c in resource.configs]
@@ -83,7 +84,7 @@ async def incremental_alter_configs(
 async def alter_configs(
     context: RequestContext, request: replacing.AlterConfigsRequest
 ) -> replacing.AlterConfigsResponse:
-    """Replace all that is set on each resource; levels of loggers cannot be replaced."""
+    """Replace all configs of each resource. This API does not support logger resources."""
 
     def operations(resource: replacing.AlterConfigsResource) -> list[Alteration]:
         return [(config.name, Operation.SET, config.value) for config in resource.configs]
@@ -101,9 +102,10 @@ async def _alter(
     *,
     with_loggers: bool,
 ) -> list[Outcome]:
-    """Check every resource, have the controller change its own, and tell each outcome.
+    """Validate the resources, forward the valid ones to the controller and return each outcome.
 
-    Loggers are only checked: they are changed when nothing can fail any more.
+    Changes to log levels are only validated here. The caller applies them afterwards, when the
+    request can no longer fail.
     """
     repeated = _repeated(request.resources)
 
@@ -136,7 +138,7 @@ def _check(
     *,
     with_loggers: bool,
 ) -> None:
-    """Raises `KafkaError`: what this broker refuses before the controller is asked."""
+    """Validate one resource before it is forwarded, and raise `KafkaError` if it is invalid."""
     if _key(resource) in repeated:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
     nulls = [
@@ -152,7 +154,8 @@ def _check(
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
     kind, name = _key(resource)
     if kind in (BROKER_RESOURCE, BROKER_LOGGER_RESOURCE):
-        # Before the controller would: the checks below open files and tell of this broker.
+        # Authorize here instead of leaving it to the controller, because the checks below open
+        # files and reveal details of this broker.
         context.caller.require(Right.ALTER_CLUSTER_CONFIGS)
     if kind == BROKER_LOGGER_RESOURCE and with_loggers:
         check_node(context, name)
@@ -176,7 +179,7 @@ def _key(resource: Any) -> tuple[int, str]:
 
 
 def _failed(error: KafkaError) -> Outcome:
-    # A failure that Kafka did not foresee travels without a text.
+    # Kafka sends UNKNOWN_SERVER_ERROR without a message.
     foreseen = error.code is not ErrorCode.UNKNOWN_SERVER_ERROR
     return int(error.code), error.message if foreseen else None
 
@@ -184,7 +187,7 @@ def _failed(error: KafkaError) -> Outcome:
 def _results(
     request: Any, outcomes: Iterable[Outcome], make: Callable[..., Result]
 ) -> list[Result]:
-    """One `make(…)` for each resource of the request, in its order."""
+    """Build one result for each resource of the request, in request order."""
     return [
         make(
             error_code=code,

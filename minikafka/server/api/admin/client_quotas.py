@@ -1,4 +1,7 @@
-"""DescribeClientQuotas (key 48, v0-1; KIP-546): quotas are metadata, which every broker has."""
+"""Handler of DescribeClientQuotas (key 48, v0-1; KIP-546).
+
+Quotas are part of the cluster metadata, so any broker can answer.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ _TYPES: Final = (*_USER_TYPES, "ip")
 def refuse_description(
     context: RequestContext, request: DescribeClientQuotasRequest, error: KafkaError
 ) -> DescribeClientQuotasResponse:
-    """No entries at all."""
+    """Build an error response whose list of entries is null."""
     return DescribeClientQuotasResponse(
         error_code=int(error.code), error_message=error.message, entries=None
     )
@@ -43,9 +46,10 @@ def refuse_description(
 def describe_client_quotas(
     context: RequestContext, request: DescribeClientQuotasRequest
 ) -> DescribeClientQuotasResponse:
-    """The entities that every component matches; `strict` allows them no other component.
+    """Return the quotas of the entities that match every component of the filter.
 
-    Raises `KafkaError` 42 for a filter that says nothing sensible, 35 for an unknown entity type.
+    A strict filter excludes entities that have additional components. Raises INVALID_REQUEST for an
+    invalid filter and UNSUPPORTED_VERSION for an unknown entity type.
     """
     components: dict[str, ComponentData] = {}
     for component in request.components:
@@ -92,7 +96,8 @@ def _matches(entity: QuotaEntity, components: dict[str, ComponentData], *, stric
     for kind, component in components.items():
         if kind not in names:
             return False
-        # The match of a default is null, which is also how a default entity is named.
+        # A filter for the default entity has a null match, and the default entity has a null name,
+        # so the same comparison covers that case.
         if component.match_type != _ANY and names[kind] != component.match:
             return False
     return True

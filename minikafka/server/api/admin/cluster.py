@@ -1,6 +1,6 @@
-"""DescribeCluster (key 60, v0-2; KIP-700): the cluster id and the brokers on this listener.
+"""Handler of DescribeCluster (key 60, v0-2; KIP-700) on a broker listener.
 
-v1 endpoint type (KIP-919) · v2 fenced brokers on request (KIP-1073).
+v1 adds the endpoint type (KIP-919). v2 can include fenced brokers (KIP-1073).
 """
 
 from __future__ import annotations
@@ -23,10 +23,11 @@ from minikafka.server.security.authorizer.rights import Right
 def describe_cluster(
     context: RequestContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
-    """List the brokers, to anybody: only the authorized operations take a right.
+    """Return the cluster id and the brokers that have the client's listener.
 
-    Raises `KafkaError` 114 when controllers are asked for on a broker's listener, 115 for an
-    endpoint type that does not exist.
+    Any client may call this API. Only the authorized operations field requires a permission. Raises
+    MISMATCHED_ENDPOINT_TYPE if the request is for controllers and UNSUPPORTED_ENDPOINT_TYPE if the
+    endpoint type is unknown.
     """
     require_endpoint_type(request.endpoint_type, EndpointType.BROKER, context.version)
     listed = ListenerView(context).listed(include_fenced=request.include_fenced_brokers)

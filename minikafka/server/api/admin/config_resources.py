@@ -1,6 +1,7 @@
-"""ListConfigResources (key 74, v0-1; KIP-1142): what configs can be asked of.
+"""Handler of ListConfigResources (key 74, v0-1; KIP-1142), which lists configurable resources.
 
-v0 was ListClientMetricsResources and names subscriptions only · v1 asks by resource type.
+v0 was called ListClientMetricsResources and lists only client metrics subscriptions. v1 filters by
+resource type.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from minikafka.server.security.authorizer.rights import Right
 def list_config_resources(
     context: RequestContext, request: ListConfigResourcesRequest
 ) -> ListConfigResourcesResponse:
-    """Name the resources. Raises `KafkaError` 35 for a type that does not exist."""
+    """List the resources of the requested types. Raises UNSUPPORTED_VERSION for an unknown type."""
     wanted = set(request.resource_types) or set(_NAMES)
     if context.version == 0:
         wanted = {CLIENT_METRICS_RESOURCE}
@@ -49,7 +50,10 @@ def list_config_resources(
 
 
 def _configured(kind: int) -> Callable[[RequestContext], Iterable[str]]:
-    """Groups and subscriptions are resources by having configs."""
+    """Return a function that lists the resources of type `kind` that have configs.
+
+    Groups and client metrics subscriptions count as resources only if they have configs.
+    """
 
     def names(context: RequestContext) -> Iterable[str]:
         configs = context.services.image.configs

@@ -1,8 +1,9 @@
-"""DescribeConfigs (key 32, v1-4): the settings of a resource, and where each value comes from.
+"""Handler of DescribeConfigs (key 32, v1-4), which returns config values and their sources.
 
-v1 synonyms (KIP-226) · v3 types and documentation (KIP-569) · v4 flexible. Topics, groups and
-client metrics subscriptions can be asked of any broker; a broker and its loggers only of itself.
-No keys, or null for them, means all; keys that do not exist are left out without a word.
+v1 adds synonyms (KIP-226), v3 adds types and documentation (KIP-569), and v4 uses the flexible
+encoding. Any broker can describe topics, groups and client metrics subscriptions, but a broker
+describes only its own settings and loggers. An empty or null list of keys selects all keys. Unknown
+keys are silently omitted.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ Describe = Callable[[NodeContext, str, Keys], Iterable[ConfigEntry]]
 def refuse_configs(
     context: NodeContext, request: DescribeConfigsRequest, error: KafkaError
 ) -> DescribeConfigsResponse:
-    """The error at every resource."""
+    """Build a response that reports `error` for every resource."""
     return DescribeConfigsResponse(
         results=[_failed(resource, error) for resource in request.resources]
     )
@@ -64,11 +65,12 @@ def refuse_configs(
 def describe_configs(
     context: NodeContext, request: DescribeConfigsRequest
 ) -> Steps[DescribeConfigsResponse]:
-    """Describe each resource; raises `KafkaError` 42 when the type of one does not exist."""
+    """Describe the resources' configs. An unknown resource type raises INVALID_REQUEST."""
     if any(resource.resource_type not in _DESCRIBE for resource in request.resources):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
 
-    # Consoles ask for all topics at once, and most topics have the same configs as others.
+    # Admin UIs describe all topics in one request and most topics have identical configs, so each
+    # distinct result is computed only once.
     described: dict[tuple[Any, ...], list[DescribeConfigsResourceResult]] = {}
 
     def describe(resource: DescribeConfigsResource) -> DescribeConfigsResult:
@@ -113,7 +115,7 @@ def _config(entry: ConfigEntry, request: DescribeConfigsRequest) -> DescribeConf
 def _failed(resource: DescribeConfigsResource, error: KafkaError) -> DescribeConfigsResult:
     return DescribeConfigsResult(
         error_code=int(error.code),
-        # Nothing more than the code for a topic that is not there.
+        # An unknown topic is reported with the error code only.
         error_message="" if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION else error.message,
         resource_type=resource.resource_type,
         resource_name=resource.resource_name,
@@ -121,7 +123,11 @@ def _failed(resource: DescribeConfigsResource, error: KafkaError) -> DescribeCon
 
 
 def _topic_configs(context: NodeContext, name: str) -> Mapping[str, str]:
-    """Raises `KafkaError` 17 for an illegal name, 3 for a topic that does not exist."""
+    """Return the config overrides of a topic.
+
+    Raises INVALID_TOPIC_EXCEPTION if the name is illegal and UNKNOWN_TOPIC_OR_PARTITION if the
+    topic does not exist.
+    """
     image = context.services.image
     reason = illegal_name_reason(name)
     if reason is not None:
@@ -134,7 +140,7 @@ def _topic_configs(context: NodeContext, name: str) -> Mapping[str, str]:
 def _broker_sources(
     context: NodeContext,
 ) -> tuple[BrokerSettings, Mapping[str, str], Mapping[str, str]]:
-    """This broker's own settings, and what takes part of those for all brokers and for it."""
+    """Return the broker's static settings and the cluster-wide and per-broker configs in effect."""
     services = context.services
     image = services.image
     found = settings_in_effect(
@@ -149,7 +155,10 @@ def _topic(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]
 
 
 def _broker(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]:
-    """Raises `KafkaError` 42 for another broker; no name asks for what is set for all brokers."""
+    """Describe this broker's configs, or the cluster-wide defaults if `name` is empty.
+
+    Raises INVALID_REQUEST if `name` is the id of another broker.
+    """
     services = context.services
     own, cluster, broker = _broker_sources(context)
     if name == ALL_BROKERS:
@@ -180,7 +189,7 @@ def _loggers(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntr
 
 
 def _client_metrics(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]:
-    """A subscription that does not exist has the defaults."""
+    """Describe a client metrics subscription. An unknown subscription has the default values."""
     if not name:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty"
@@ -191,7 +200,7 @@ def _client_metrics(context: NodeContext, name: str, keys: Keys) -> Iterable[Con
 
 
 def _group(context: NodeContext, name: str, keys: Keys) -> Iterable[ConfigEntry]:
-    """A group that nobody configured, or that does not exist, has the defaults."""
+    """Describe a group's configs. An unknown or unconfigured group has the default values."""
     if not name:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
     own, cluster, broker = _broker_sources(context)

@@ -1,4 +1,4 @@
-"""DescribeCluster (60) of a controller: the controllers, and which of them is active (KIP-919)."""
+"""Handler of DescribeCluster (key 60) on a controller listener (KIP-919)."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from minikafka.server.security.authorizer.rights import Right
 def describe_cluster(
     context: ControllerContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
-    """List the controllers that have registered a listener of this name.
+    """Return the active controller's id and the controllers that have the client's listener.
 
-    Raises `KafkaError` 114 when brokers are asked for (42 in version 0), 115 for an endpoint
-    type that does not exist.
+    Raises MISMATCHED_ENDPOINT_TYPE if the request is for brokers (INVALID_REQUEST in v0) and
+    UNSUPPORTED_ENDPOINT_TYPE if the endpoint type is unknown.
     """
     require_endpoint_type(request.endpoint_type, EndpointType.CONTROLLER, context.version)
     services = context.services

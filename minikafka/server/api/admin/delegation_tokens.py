@@ -1,6 +1,6 @@
-"""The four APIs of delegation tokens (38 to 41; KIP-48, KIP-373).
+"""Handlers of the four delegation token APIs (keys 38 to 41; KIP-48, KIP-373).
 
-The controller decides all changes (`controller/access/delegation_tokens.py`).
+The controller makes all changes to tokens (`controller_core/access/delegation_tokens.py`).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 def refuse_creation(
     context: NodeContext, request: CreateDelegationTokenRequest, error: KafkaError
 ) -> Message:
-    """With owner and requester, as Kafka's clients expect."""
+    """Build an error response that includes the owner and requester, as Kafka's clients expect."""
     requester = context.principal
     response = creation_response(owner_of(request, requester), requester, context.version)
     response.error_code = int(error.code)
@@ -49,9 +49,13 @@ def refuse_creation(
 )
 @handles(ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, needs=[])
 async def change_token(context: NodeContext, request: Message) -> Message:
-    """The active controller's answer. KafkaError 64, or as it refuses."""
+    """Forward a request that creates, renews or expires a token to the active controller.
+
+    Raises DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client is anonymous or authenticated with a
+    token. Errors from the controller are passed on to the client.
+    """
     if isinstance(context, RequestContext):
-        # Kafka's controllers take it for granted that a broker has seen to this.
+        # Kafka's controllers assume that the forwarding broker has made this check.
         require_own_login(context.principal)
     return await context.ask_controller(request)
 
@@ -64,8 +68,14 @@ async def change_token(context: NodeContext, request: Message) -> Message:
 def describe_delegation_token(
     context: NodeContext, request: DescribeDelegationTokenRequest
 ) -> DescribeDelegationTokenResponse:
-    """The tokens that concern the `owners` (null: anybody), secrets and all, as far as they concern
-    the caller or it has a right on them or on their owner. KafkaError 64, 61.
+    """Return the delegation tokens that the client may see, including their HMACs.
+
+    A client may see a token if it is the token's owner, requester or renewer, or if it has
+    permission to describe the token or the owner's tokens. Unless `request.owners` is null, only
+    tokens that involve one of those principals are returned.
+
+    Raises DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client is anonymous or authenticated with a
+    token, and DELEGATION_TOKEN_AUTH_DISABLED if no secret key is configured.
     """
     require_own_login(context.principal)
     secret_key, caller = context.services.settings.delegation_token_secret_key, context.caller

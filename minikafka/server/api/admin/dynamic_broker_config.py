@@ -1,8 +1,8 @@
-"""Whether a broker may take new settings while it runs (KIP-226).
+"""Validation of dynamic broker config changes (KIP-226).
 
-The controller knows the cluster, but not the file that a broker was started with nor what that
-broker can change without a restart. So the broker that is asked judges, for itself or, for a
-resource without a name, for all brokers, before the controller writes the change down.
+The controller does not know a broker's config file or which settings the broker can change without
+a restart. The broker that receives the request therefore validates the change before the controller
+stores it. An empty resource name means that the change applies to all brokers.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _OPERATIONS = frozenset(Operation)
 
 
 def check_node(context: RequestContext, name: str) -> None:
-    """Refuse (42) a resource of another node: only that node can change it."""
+    """Raise INVALID_REQUEST unless the resource name is the id of this node."""
     node_id = context.services.node_id
     if resource_id(name, "Node") != node_id:
         raise KafkaError(
@@ -38,10 +38,12 @@ def check_node(context: RequestContext, name: str) -> None:
 def validate_broker_config_change(
     context: RequestContext, name: str, alterations: Iterable[Alteration], *, keeps_others: bool
 ) -> None:
-    """Refuse a change that a restart or smaller steps are needed for, or a value no key takes.
+    """Check that a running broker can apply the config changes.
 
-    `keeps_others`: what is set already stays, as in an incremental change, and is judged together
-    with what is new. Raises `KafkaError` 42, or 40 for an appending to what is no list.
+    If `keeps_others` is true, the changes are incremental and are validated together with the
+    existing dynamic configs. Raises INVALID_REQUEST if a value is invalid, needs a restart or
+    differs too much from the current value. Raises INVALID_CONFIG for an APPEND to a setting that
+    is not a list.
     """
     services = context.services
     if name != ALL_BROKERS and resource_id(name, "Node") != services.node_id:
@@ -71,7 +73,7 @@ def validate_broker_config_change(
 
 
 def resource_id(name: str, whose: str) -> int:
-    """The node id that a resource is named by; raises `KafkaError` 42 when it is no number."""
+    """Parse a resource name as a node id. Raises INVALID_REQUEST if the name is not an integer."""
     digits = name.removeprefix("-")
     if not (digits.isascii() and digits.isdecimal()):
         raise KafkaError(

@@ -1,4 +1,4 @@
-"""The endpoint type of DescribeCluster: brokers or controllers, each on its listener (KIP-919)."""
+"""The endpoint type of DescribeCluster, which selects brokers or controllers (KIP-919)."""
 
 from __future__ import annotations
 
@@ -8,15 +8,17 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 
 
 class EndpointType(IntEnum):
-    """What listens: nodes as brokers or as controllers."""
+    """The role of the nodes that a DescribeCluster request lists."""
 
     BROKER = 1
     CONTROLLER = 2
 
 
 def require_endpoint_type(asked: int, own: EndpointType, version: int) -> None:
-    """KafkaError 114 when a listener of the type `own` is asked for the other type, 115 for a type
-    that does not exist; 42 instead of 114 in version 0, which knows of no types.
+    """Check that the requested endpoint type matches the type of the listener.
+
+    Raises UNSUPPORTED_ENDPOINT_TYPE for an unknown type and MISMATCHED_ENDPOINT_TYPE for a
+    mismatch. In v0, which has no endpoint types, a mismatch raises INVALID_REQUEST instead.
     """
     if asked == own:
         return

@@ -1,8 +1,8 @@
-"""DescribeLogDirs (key 35, v1-5; KIP-113) and AlterReplicaLogDirs (key 34, v1-2).
+"""Handlers of DescribeLogDirs (key 35, v1-5; KIP-113) and AlterReplicaLogDirs (key 34, v1-2).
 
-DescribeLogDirs v3 error of the whole request · v4 space of the volume (KIP-827) · v5 cordoned
-directories (KIP-1066). A replica that is being moved is described twice: as it is, and as what it
-will be in the other directory.
+DescribeLogDirs v3 adds a top-level error, v4 the size of the volume (KIP-827) and v5 cordoned
+directories (KIP-1066). A replica that is being moved is listed twice: in its current directory, and
+as a future replica in the target directory.
 """
 
 from __future__ import annotations
@@ -32,13 +32,17 @@ from minikafka.server.security.authorizer.rights import Right
 
 _WITH_TOP_LEVEL_ERROR = 3
 _MOVABLE_NAME_LENGTH_MAX = 255 - len("-2147483647..-future") - 32
-"""The folder of a replica on its way has a longer name than any other."""
+"""The longest topic name for which the directory name of a future replica fits into 255 bytes."""
 
 
 def refuse_description(
     context: RequestContext, request: DescribeLogDirsRequest, error: KafkaError
 ) -> DescribeLogDirsResponse:
-    """The error of the whole; before v3 at every directory, for who may know of them."""
+    """Build an error response for DescribeLogDirs.
+
+    Versions before v3 have no top-level error and report the error for each directory instead. An
+    unauthorized client never receives the directory paths.
+    """
     if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Right.DESCRIBE_CLUSTER.denial:
         return DescribeLogDirsResponse(error_code=int(error.code))
     paths = context.services.settings.log_dirs
@@ -49,7 +53,7 @@ def refuse_description(
 def describe_log_dirs(
     context: RequestContext, request: DescribeLogDirsRequest
 ) -> Steps[DescribeLogDirsResponse]:
-    """Every log directory with the partitions asked for (null: all) that lie in it."""
+    """Describe each log directory and the requested partitions in it (all if `topics` is null)."""
     wanted = (
         None
         if request.topics is None
@@ -61,7 +65,7 @@ def describe_log_dirs(
     }
 
     response = DescribeLogDirsResponse()
-    # A directory that has failed is still one of the broker's.
+    # Failed directories are listed too, with KAFKA_STORAGE_ERROR.
     for path in dict.fromkeys([*online, *context.services.settings.log_dirs]):
         result = (yield from _describe(context, online[path], wanted)) if path in online else None
         response.results.append(result or _failed(path, KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)))
@@ -71,7 +75,7 @@ def describe_log_dirs(
 def _describe(
     context: RequestContext, directory: LogDirectory, wanted: set[tuple[str, int]] | None
 ) -> Steps[DescribeLogDirsResult | None]:
-    """None if the directory does not answer."""
+    """Describe one log directory. Return None if reading its disk space fails."""
     topics: dict[str, DescribeLogDirsTopic] = {}
     for (topic, index), log in directory.logs.copy().items():
         if wanted is not None and (topic, index) not in wanted:
@@ -114,11 +118,11 @@ def _describe(
 
 
 def _offset_lag(context: RequestContext, topic: str, index: int) -> int:
-    """How far the log is behind what is known to be committed; 0 on a leader."""
+    """Return how many offsets the log end is behind the high watermark, which is 0 on a leader."""
     try:
         partition = context.services.replicas.partition(topic, index)
     except KafkaError:
-        # Its directory is still on the disk, but the partition has just gone from here.
+        # The partition was just removed from this broker, but its log is still on disk.
         return 0
     return max(partition.high_watermark - partition.log.log_end_offset, 0)
 
@@ -130,7 +134,7 @@ def _failed(path: str, error: KafkaError) -> DescribeLogDirsResult:
 def refuse_moves(
     context: RequestContext, request: AlterReplicaLogDirsRequest, error: KafkaError
 ) -> AlterReplicaLogDirsResponse:
-    """The error at every replica."""
+    """Build an AlterReplicaLogDirs response that reports `error` for every replica."""
     return _moved(request, lambda path, topic, index: int(error.code))
 
 
@@ -138,10 +142,11 @@ def refuse_moves(
 def alter_replica_log_dirs(
     context: RequestContext, request: AlterReplicaLogDirsRequest
 ) -> AlterReplicaLogDirsResponse:
-    """Begin to move replicas to the directories that are named for them.
+    """Start moving replicas to the requested log directories.
 
-    One that is not on this broker is refused, and goes there if it comes, as in Kafka: so tools
-    name the directory before they reassign the partition.
+    If this broker does not host a replica, the response reports an error, but the broker remembers
+    the directory and creates the replica there later, as Kafka does. Tools rely on this to choose
+    the directory before they reassign a partition.
     """
     replicas = context.services.replicas
     logs = replicas.log_manager
@@ -178,7 +183,10 @@ def alter_replica_log_dirs(
 def _moved(
     request: AlterReplicaLogDirsRequest, move: Callable[[str, str, int], int]
 ) -> AlterReplicaLogDirsResponse:
-    """One answer for each replica; the last directory named for it is the one that counts."""
+    """Call `move` once for each replica and build the response from the error codes.
+
+    If the request lists a replica under several directories, the last directory is used.
+    """
     wanted = {
         (topic.name, index): directory.path
         for directory in request.dirs

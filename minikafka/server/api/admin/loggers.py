@@ -1,8 +1,7 @@
-"""Log levels while the broker runs: resources of type BROKER_LOGGER (KIP-412).
+"""Reading and changing log levels at run time, as BROKER_LOGGER config resources (KIP-412).
 
-The levels are those of the process, not of the cluster: they are changed here and now, are not
-written anywhere, and are as the process started them after a restart. `root` is the logger that
-all others take their level from unless they have one of their own.
+Log levels belong to one process. A change takes effect immediately, is not stored and is lost on
+restart. A logger without an explicit level inherits the level of the `root` logger.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ _LEVELS: Final = {
 
 
 def logger_levels() -> dict[str, str]:
-    """name -> effective level of the root logger and of every logger there is."""
+    """Return the effective level of every logger, including the root logger, by name."""
     names = [
         name
         for name, logger in logging.root.manager.loggerDict.items()
@@ -39,10 +38,10 @@ def logger_levels() -> dict[str, str]:
 
 
 def check_changes(changes: Iterable[Alteration]) -> None:
-    """Refuse the changes as a whole if one of them cannot be made.
+    """Validate log level changes without applying them.
 
-    Raises `KafkaError` 42 for an operation that levels do not have, 40 for an unknown logger or
-    level, -1 for an unknown operation.
+    Raises INVALID_REQUEST for an operation that log levels do not support, INVALID_CONFIG for an
+    unknown logger or level, and UNKNOWN_SERVER_ERROR for an unknown operation.
     """
     known = logger_levels()
     for name, operation, level in changes:
@@ -50,7 +49,7 @@ def check_changes(changes: Iterable[Alteration]) -> None:
 
 
 def apply_changes(changes: Iterable[Alteration], who: str) -> None:
-    """Make changes that were checked before; the next record logged is judged by them."""
+    """Apply log level changes that `check_changes` has accepted."""
     for name, operation, level in changes:
         told = level if operation == Operation.SET else "that of root"
         _CHANGES.info("the level of logger %s is set to %s; by %s", name, told, who)
@@ -86,7 +85,7 @@ def _logger(name: str) -> logging.Logger:
 
 
 def _level_name(logger: logging.Logger) -> str:
-    """Kafka's name of the effective level; one between two is called by the finer one."""
+    """Return Kafka's name for the logger's effective level, rounded to the more verbose level."""
     effective = logger.getEffectiveLevel()
     name = "TRACE"
     for candidate, level in _LEVELS.items():

@@ -1,6 +1,6 @@
-"""DescribeProducers (key 61, v0; KIP-664): who writes idempotently to a partition.
+"""Handler of DescribeProducers (key 61, v0; KIP-664), which lists idempotent producers.
 
-Asked of the partition's leader, which reads it off the producer state of its log.
+The leader of each partition answers from the producer state of its log.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from minikafka.server.security.authorizer.rights import Right
 def refuse_producers(
     context: RequestContext, request: DescribeProducersRequest, error: KafkaError
 ) -> DescribeProducersResponse:
-    """The error at every partition."""
+    """Build a response that reports `error` for every partition."""
     return DescribeProducersResponse(
         topics=[
             TopicResponse(
@@ -40,7 +40,7 @@ def refuse_producers(
 def describe_producers(
     context: RequestContext, request: DescribeProducersRequest
 ) -> DescribeProducersResponse:
-    """List the producers of each partition."""
+    """List the active producers of each requested partition."""
     return DescribeProducersResponse(
         topics=[
             TopicResponse(name=topic.name, partitions=_partitions(context, topic))
@@ -67,13 +67,17 @@ def _partitions(context: RequestContext, topic: TopicRequest) -> list[PartitionR
     return per_item(
         topic.partition_indexes,
         describe,
-        # Of a topic that exists, the code alone tells what is wrong with a partition.
+        # Partition-level errors need no message, because the error code explains them.
         lambda index, error: PartitionResponse(partition_index=index, error_code=int(error.code)),
     )
 
 
 def _describe(context: RequestContext, topic: str, index: int) -> PartitionResponse:
-    """Raises `KafkaError`: 3 no such partition, 6 not led here, 56 its directory has failed."""
+    """List the active producers of one partition.
+
+    Raises UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR unless this
+    broker leads the partition and its log directory is online.
+    """
     producers = context.services.replicas.leader(topic, index).log.producers
     return PartitionResponse(
         partition_index=index,

@@ -1,10 +1,12 @@
-"""DescribeQuorum (key 55, v0-2; KIP-595, KIP-836): the metadata quorum and how far each voter is.
+"""Handlers of the APIs that describe and change the metadata quorum.
 
-v1 time of the last fetch · v2 directory ids, listeners of the nodes, messages (KIP-853). Only the
-active controller knows; any broker asks it, a controller that is not active refuses.
+DescribeQuorum (key 55, v0-2; KIP-595, KIP-836) reports the replication progress of each voter. v1
+adds the time of the last fetch, and v2 adds directory ids, listeners and error messages (KIP-853).
+Only the active controller has this information. Brokers forward the request, and standby
+controllers reject it.
 
-AddRaftVoter (80, v0-1) and RemoveRaftVoter (81, v0): who votes (KIP-853). v1 may be answered before
-the change is committed.
+AddRaftVoter (key 80, v0-1) and RemoveRaftVoter (key 81, v0) change the set of voters (KIP-853).
+AddRaftVoter v1 may be answered before the change is committed.
 """
 
 from __future__ import annotations
@@ -30,7 +32,10 @@ from minikafka.server.security.authorizer.rights import Right
 def refuse_description(
     context: NodeContext, request: DescribeQuorumRequest, error: KafkaError
 ) -> DescribeQuorumResponse:
-    """The error of the whole; that somebody else leads is said of each partition."""
+    """Build an error response for DescribeQuorum.
+
+    NOT_CONTROLLER is reported as a partition-level error. Other errors go in the top-level field.
+    """
     if error.code is not ErrorCode.NOT_CONTROLLER:
         return DescribeQuorumResponse(error_code=int(error.code), error_message=error.message)
     asked = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
@@ -41,12 +46,15 @@ def refuse_description(
 
 @handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
 async def describe_quorum(context: NodeContext, request: DescribeQuorumRequest) -> Message:
-    """Have the active controller tell."""
+    """Forward the request to the active controller."""
     return await context.ask_controller(request)
 
 
 def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """Whoever does not lead says so as a member of the quorum does."""
+    """Build an error response for a voter change.
+
+    NOT_CONTROLLER is reported as NOT_LEADER_OR_FOLLOWER, which is the error that the Raft APIs use.
+    """
     code, text = error.code, error.message
     if code is ErrorCode.NOT_CONTROLLER:
         code, text = ErrorCode.NOT_LEADER_OR_FOLLOWER, ""
@@ -65,7 +73,7 @@ def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> 
 async def change_voters(
     context: NodeContext, request: AddRaftVoterRequest | RemoveRaftVoterRequest
 ) -> Message:
-    """Have the leader of the quorum do it, which is the active controller."""
+    """Check the cluster id and forward the voter change to the active controller."""
     cluster_id = context.services.cluster_id
     if request.cluster_id not in (None, cluster_id):
         raise KafkaError(

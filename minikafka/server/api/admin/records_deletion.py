@@ -1,11 +1,11 @@
-"""DeleteRecords (key 21, v0-2; KIP-107): removes the beginning of a partition.
+"""Handler of DeleteRecords (key 21, v0-2; KIP-107), which advances the log start offset.
 
-The log start offset moves forward; what lies below it can no longer be read, and its segments go
-with the next retention check. Offset -1 stands for the high watermark.
+Records below the new log start offset become unreadable, and the next retention check deletes their
+segments. An offset of -1 in the request means the high watermark.
 
-Followers learn of it when they fetch, and say so with their next fetch. The answer waits for those
-whose brokers are alive: what it calls deleted, none of them would serve as the next leader. Each
-replica has its log start in the checkpoint by then, so that no crash brings the records back.
+Followers learn the new offset from one fetch and confirm it with the next. The response waits for
+all followers on live brokers, so none of them can serve a deleted record after becoming the leader.
+By then each replica has checkpointed its log start offset, so a crash does not restore the records.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ logger = logging.getLogger("minikafka.changes")
 _NO_OFFSET = -1
 
 Wait = tuple[Partition, int, DeleteRecordsPartitionResult]
-"""A partition, the offset below which no replica may have anything, and the answer then."""
+"""A partition, the log start offset that its replicas must reach, and its response entry."""
 
 
 def refuse_deletion(
     context: RequestContext, request: DeleteRecordsRequest, error: KafkaError
 ) -> DeleteRecordsResponse:
-    """The error at every partition asked for."""
+    """Build a response that reports `error` for every requested partition."""
     return DeleteRecordsResponse(
         topics=[
             DeleteRecordsTopicResult(
@@ -57,7 +57,10 @@ def refuse_deletion(
 async def delete_records(
     context: RequestContext, request: DeleteRecordsRequest
 ) -> DeleteRecordsResponse | None:
-    """Move the log start of each partition; of several offsets for one the last counts."""
+    """Advance the log start offset of each partition.
+
+    If the request lists a partition more than once, the last offset is used.
+    """
     replicas = context.services.replicas
     deleted: list[Wait] = []
 
@@ -90,7 +93,12 @@ async def delete_records(
 def _delete(
     context: RequestContext, topic: str, wanted: DeleteRecordsPartition, deleted: list[Wait]
 ) -> DeleteRecordsPartitionResult:
-    """Raises `KafkaError`: 1, 3, 6, 17 internal topic, 29, 44 when records are only compacted."""
+    """Advance the log start offset of one partition and append the partition to `deleted`.
+
+    Raises INVALID_TOPIC_EXCEPTION for an internal topic and POLICY_VIOLATION if the cleanup policy
+    is only `compact`. May also raise OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
+    NOT_LEADER_OR_FOLLOWER, TOPIC_AUTHORIZATION_FAILED or KAFKA_STORAGE_ERROR.
+    """
     context.caller.require(Right.DELETE_TOPIC, topic)
     if topic in INTERNAL_TOPICS:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
@@ -128,7 +136,7 @@ def _low_watermark(services: BrokerServices, partition: Partition) -> int:
 
 
 class PendingDeletion:
-    """A request that waits until every live replica has given up what it deletes."""
+    """A DeleteRecords request that waits for live replicas to advance their log start offsets."""
 
     __slots__ = ("context", "request", "response", "waits")
 
@@ -145,14 +153,16 @@ class PendingDeletion:
         self.waits = waits
 
     def park(self) -> None:
-        """Wait for every partition, at most as long as the request says."""
+        """Put the request into the purgatory until all partitions are done or the request times
+        out.
+        """
         for partition, _, _ in self.waits:
             partition.waiting_deletions[self] = None
         self.context.services.purgatory.park(self, self.request.timeout_ms)
         self.context.exchange.when_closed(self._leave)
 
     def is_complete(self) -> bool:
-        """Look at those it waits for; whether that was the last one."""
+        """Update the results of the pending partitions and return whether all of them are done."""
         still = []
         for wait in self.waits:
             partition, required_offset, done = wait
@@ -169,20 +179,25 @@ class PendingDeletion:
         return not still
 
     def try_complete(self) -> None:
-        """A follower has moved, or the leader has gone: answer if that was the last one."""
+        """Send the response if all partitions are done. Called when a follower or the leader
+        changes.
+        """
         if self.is_complete():
             self._leave()
             self.context.send_response(self.response)
 
     def expire(self) -> None:
-        """The timeout is over: the leader's log start has moved, and the others will follow."""
+        """Report REQUEST_TIMED_OUT for the partitions that are still pending.
+
+        The deletion is not undone: the leader has applied it, and the followers will catch up.
+        """
         for _, _, done in self.waits:
             done.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
         self._leave()
         self.context.send_response(self.response)
 
     def fail(self, error: KafkaError) -> None:
-        """Trying again has failed: a fault of ours."""
+        """Send an error response after an internal error in `try_complete`."""
         self._leave()
         response = error_response(self.context, self.request, refuse_deletion, error)
         assert response is not None, "a deletion is always answered"

@@ -1,6 +1,7 @@
-"""DescribeUserScramCredentials (50, v0; KIP-554).
+"""Handler of DescribeUserScramCredentials (key 50, v0; KIP-554).
 
-Credentials are metadata. What is told of them is mechanism and iterations, never a key.
+Credentials are part of the cluster metadata. The response contains only mechanisms and iteration
+counts, never keys.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ from minikafka.server.security.authorizer.rights import Right
 def refuse_description(
     context: NodeContext, request: DescribeUserScramCredentialsRequest, error: KafkaError
 ) -> DescribeUserScramCredentialsResponse:
-    """The error of the whole, and once more for each user, whom Kafka does not name here."""
+    """Build a response that reports `error` at the top level and once per requested user.
+
+    The per-user results have an empty user name, as in Kafka.
+    """
     return DescribeUserScramCredentialsResponse(
         error_code=int(error.code),
         error_message=error.message,
@@ -37,7 +41,7 @@ def refuse_description(
 def describe_user_scram_credentials(
     context: NodeContext, request: DescribeUserScramCredentialsRequest
 ) -> DescribeUserScramCredentialsResponse:
-    """The mechanisms of the users asked for; null or none asks for all."""
+    """List the SCRAM mechanisms of the requested users, or of all users if none are named."""
     found: dict[str, list[CredentialInfo]] = {}
     for (user, mechanism), record in context.services.image.scram_credentials.items():
         found.setdefault(user, []).append(

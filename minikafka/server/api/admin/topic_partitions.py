@@ -1,8 +1,8 @@
-"""DescribeTopicPartitions (key 75, v0; KIP-966): partitions with their eligible leaders, by pages.
+"""Handler of DescribeTopicPartitions (key 75, v0; KIP-966), which describes partitions in pages.
 
-Topics come in the order of their names. An answer holds at most `response_partition_limit`
-partitions (and never more than `max.request.partition.size.limit`); `next_cursor` says where the
-next request goes on.
+The description includes the eligible leader replicas. Topics are sorted by name. The number of
+partitions in a response is limited by the request's `response_partition_limit` and by
+`max.request.partition.size.limit`. The response's `next_cursor` marks the start of the next page.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from minikafka.server.security.authorizer.rights import Right
 def refuse_description(
     context: RequestContext, request: DescribeTopicPartitionsRequest, error: KafkaError
 ) -> DescribeTopicPartitionsResponse:
-    """The error at every topic asked for."""
+    """Build a response that reports `error` for every requested topic."""
     return DescribeTopicPartitionsResponse(
         topics=[
             DescribeTopicPartitionsResponseTopic(error_code=int(error.code), name=topic.name)
@@ -43,9 +43,10 @@ def refuse_description(
 def describe_topic_partitions(
     context: RequestContext, request: DescribeTopicPartitionsRequest
 ) -> DescribeTopicPartitionsResponse:
-    """Describe the topics asked for (none: all that the client may see), from the cursor on.
+    """Return one page of partitions, starting at the request's cursor.
 
-    Raises `KafkaError` 42 for a cursor that is below 0 or at a topic that is not asked for.
+    An empty topic list selects all topics that the client may describe. Raises INVALID_REQUEST if
+    the cursor has a negative partition index or names a topic that was not requested.
     """
     image = context.services.image
     names = {topic.name for topic in request.topics} or image.topics.keys()
@@ -77,7 +78,7 @@ def describe_topic_partitions(
 
 
 class _Page:
-    """One answer, filled topic by topic until the limit is reached."""
+    """A response that is filled topic by topic until it reaches the partition limit."""
 
     __slots__ = ("remaining", "response", "view")
 
@@ -87,7 +88,7 @@ class _Page:
         self.response = DescribeTopicPartitionsResponse()
 
     def add(self, name: str, topic: TopicImage | None, first: int) -> bool:
-        """Add partitions from index `first` on; False when the page is full."""
+        """Add a topic's partitions, starting at index `first`. Return False if some did not fit."""
         if self.remaining == 0:
             self._continue_at(name, first)
             return False
@@ -118,7 +119,7 @@ class _Page:
     def _partition(
         self, index: int, partition: PartitionImage
     ) -> DescribeTopicPartitionsResponsePartition:
-        """A partition without a leader is no error here, unlike in Metadata."""
+        """Describe one partition. Unlike Metadata, this API allows a missing leader."""
         return DescribeTopicPartitionsResponsePartition(
             partition_index=index,
             leader_id=self.view.leader(partition),

@@ -1,1 +1,1 @@
-"""What a connection begins with: ApiVersions and SASL."""
+"""Handlers of the requests that a client sends first on a connection: ApiVersions and SASL."""

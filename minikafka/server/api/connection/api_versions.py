@@ -1,8 +1,9 @@
-"""ApiVersions (key 18, v0-4): what this broker serves, and the features of the cluster.
+"""Handler of ApiVersions (key 18, v0-4), which lists the supported APIs and cluster features.
 
-v1 throttle time · v3 client software name, features (KIP-584) · v4 features whose lowest level is
-0 (KIP-1022). Every connection begins with it, so it is answered in any version: a version that is
-not known gets the body of version 0 with error 35 and the one entry that says which are.
+v1 adds the throttle time, v3 the client software name and features (KIP-584), and v4 features whose
+minimum level is 0 (KIP-1022). Clients send this request first, so the node answers every version of
+it. For an unknown version it sends a v0 response with UNSUPPORTED_VERSION and the supported version
+range of ApiVersions.
 """
 
 from __future__ import annotations
@@ -35,7 +36,11 @@ _VERSION_OF_LEVEL_ZERO = 4
 def refuse_api_versions(
     context: NodeContext, request: ApiVersionsRequest | None, error: KafkaError
 ) -> ApiVersionsResponse:
-    """An empty list, but for an unknown version: then the entry to come back with."""
+    """Build an error response for ApiVersions.
+
+    For UNSUPPORTED_VERSION the response lists the ApiVersions versions that the client can retry
+    with.
+    """
     response = ApiVersionsResponse(error_code=int(error.code))
     if error.code == ErrorCode.UNSUPPORTED_VERSION:
         key = ApiKey.API_VERSIONS
@@ -45,7 +50,7 @@ def refuse_api_versions(
 
 @handles(ApiKey.API_VERSIONS, refusal=refuse_api_versions, needs=[])
 def api_versions(context: NodeContext, request: ApiVersionsRequest) -> ApiVersionsResponse:
-    """List the served APIs by key; raises `KafkaError` 42 for a software name that is none."""
+    """List this listener's APIs. Raises INVALID_REQUEST for a bad client software name."""
     if context.version >= _VERSION_OF_SOFTWARE_NAMES:
         for word in (request.client_software_name, request.client_software_version):
             if _SOFTWARE_WORD.fullmatch(word) is None:
@@ -67,7 +72,11 @@ def _entry(key: int, lowest: int, highest: int) -> ApiVersion:
 
 
 def _supported(version: int) -> list[SupportedFeatureKey]:
-    """Up to v3 clients took a lowest level of 0 for an error, so such features are left out."""
+    """List the features that this node supports.
+
+    Before v4, clients treat a minimum level of 0 as an error, so such features are omitted for
+    them.
+    """
     return [
         SupportedFeatureKey(name=name, min_version=lowest, max_version=highest)
         for name, (lowest, highest) in SUPPORTED.items()

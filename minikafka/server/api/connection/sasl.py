@@ -1,7 +1,7 @@
-"""SaslHandshake (key 17, v0-1) and SaslAuthenticate (36, v0-2) where no login is due.
+"""Handlers that reject unexpected SaslHandshake (key 17) and SaslAuthenticate (key 36) requests.
 
-Logins never get here: `network/sasl_gate.py` takes them. These come on a listener without SASL, or
-within a session that is not to be renewed.
+`network/sasl_gate.py` performs the actual authentication. A SASL request reaches these handlers
+only on a listener without SASL, or on an authenticated connection that is not re-authenticating.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from minikafka.server.dispatch.handlers import handles
 
 @handles(ApiKey.SASL_HANDSHAKE, needs=[])
 def sasl_handshake(context: NodeContext, request: SaslHandshakeRequest) -> SaslHandshakeResponse:
-    """Raises `KafkaError` 34."""
+    """Reject the request with ILLEGAL_SASL_STATE."""
     raise KafkaError(ErrorCode.ILLEGAL_SASL_STATE)
 
 
@@ -27,7 +27,7 @@ def sasl_handshake(context: NodeContext, request: SaslHandshakeRequest) -> SaslH
 def sasl_authenticate(
     context: NodeContext, request: SaslAuthenticateRequest
 ) -> SaslAuthenticateResponse:
-    """Raises `KafkaError` 34."""
+    """Reject the request with ILLEGAL_SASL_STATE."""
     raise KafkaError(
         ErrorCode.ILLEGAL_SASL_STATE,
         "SaslAuthenticate request received after successful authentication",

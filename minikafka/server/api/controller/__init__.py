@@ -1,1 +1,1 @@
-"""Requests for the controller: its commands, the Envelope around them, and the quorum's own."""
+"""Handlers of requests for the controller: its commands, Envelope and the Raft APIs."""

@@ -1,7 +1,8 @@
-"""The controller's commands (`controller/commands.py`) as clients and nodes ask for them.
+"""The common handler of all controller commands, which `controller_core/commands.py` lists.
 
-On the clients' listeners this broker passes them on and hands the answer back, which comes when the
-decision is committed. On the controllers' listener this node decides, or says NOT_CONTROLLER.
+On a client listener, the broker forwards the request and relays the response, which the controller
+sends once the change is committed. On a controller listener, the node executes the command if it is
+the active controller and returns NOT_CONTROLLER otherwise.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
 
 
 def refuse_command(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """The error of the whole, and of each element where the response has such."""
+    """Build a response that reports `error` at the top level and for each requested item."""
     refuse_elements = COMMANDS[ApiKey(request.api_key)].refusal
     if refuse_elements is None:
         return refuse_with_error_code(context, request, error)
@@ -34,11 +35,11 @@ def refuse_command(context: NodeContext, request: Message, error: KafkaError) ->
 
 
 async def ask_controller(context: NodeContext, request: Message) -> Message:
-    """The active controller's answer; KafkaError when it refuses the request as a whole."""
+    """Return the active controller's response. Raises `KafkaError` if the whole request fails."""
     return await context.ask_controller(request)
 
 
 for _key, _command in COMMANDS.items():
-    # The controller judges them: a broker's ACLs may lag behind.
+    # The controller authorizes these requests, because a broker's copy of the ACLs may be stale.
     _rights = [*(_command.needs or ()), *_command.checks]
     handles(_key, refusal=refuse_command, needs=[], checks=_rights)(ask_controller)

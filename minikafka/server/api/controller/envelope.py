@@ -1,9 +1,9 @@
-"""Envelope (key 58, v0; KIP-590): a client's request that a broker passes on to the controller.
+"""Handler of Envelope (key 58, v0; KIP-590), in which brokers forward requests to the controller.
 
-It holds the request as the client sent it, header and all, who the client is and where it came
-from; the answer holds the answer to that. The error of the envelope itself is 41 whenever this
-controller is not the active one, so that the broker asks again elsewhere and no client ever sees
-it; any other error is inside, where the client expects it.
+An envelope contains the client's request with its header, and the client's principal and address.
+The envelope's response contains the response to the inner request. If this controller is not
+active, the envelope itself fails with NOT_CONTROLLER, so that the broker retries elsewhere and the
+client never sees that error. Other errors of the inner request are reported in the inner response.
 """
 
 from __future__ import annotations
@@ -35,9 +35,11 @@ _PRINCIPAL_VERSION_BYTES = 2
 def open_envelope(
     context: ControllerContext, request: EnvelopeRequest
 ) -> Awaitable[EnvelopeResponse]:
-    """Serve the request inside, with the rights of the client that it names.
+    """Serve the forwarded request with the permissions of the original client.
 
-    Raises `KafkaError` 41, 42 for what must not come this way, 97.
+    Raises NOT_CONTROLLER if this controller is not active, INVALID_REQUEST if the inner request is
+    malformed or may not be forwarded, and PRINCIPAL_DESERIALIZATION_FAILURE if the principal is
+    malformed.
     """
     principal = _principal(request.request_principal)
     if len(request.client_host_address) not in _ADDRESS_SIZES:

@@ -1,8 +1,9 @@
-"""What the nodes of the quorum ask each other, on the controllers' listener (KIP-595, 630, 853).
+"""Handler of the Raft APIs on the controller listener (KIP-595, KIP-630, KIP-853).
 
-Vote (52, v0-2), BeginQuorumEpoch (53, v0-1), EndQuorumEpoch (54, v0-1), Fetch (1, v4-18) of the one
-partition of `__cluster_metadata`, FetchSnapshot (59, v0-1), UpdateRaftVoter (82, v0). Brokers that
-only follow fetch, too. A voter that does not lead answers as well: with what it knows of who does.
+The APIs are Vote (key 52, v0-2), BeginQuorumEpoch (key 53, v0-1), EndQuorumEpoch (key 54, v0-1),
+Fetch of `__cluster_metadata` (key 1, v4-18), FetchSnapshot (key 59, v0-1) and UpdateRaftVoter (key
+82, v0). Brokers fetch too, as observers. A voter that is not the leader responds with the leader
+that it knows of.
 """
 
 from __future__ import annotations
@@ -24,5 +25,5 @@ from minikafka.server.security.authorizer.rights import Right
     needs=[Right.CLUSTER_ACTION],
 )
 async def ask_quorum(context: ControllerContext, request: Message) -> Message:
-    """Have this node's part of the quorum answer; a Fetch may be parked there."""
+    """Pass the request to this node's Raft replica, which may hold a Fetch for new data."""
     return await context.services.quorum.serve(request, context.version)

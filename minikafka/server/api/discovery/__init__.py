@@ -1,1 +1,1 @@
-"""How clients find brokers, leaders and coordinators."""
+"""Handlers of the APIs with which clients find brokers, partition leaders and coordinators."""

@@ -1,9 +1,9 @@
-"""Where a client is told to find a broker: the address of the listener that it came in by.
+"""Chooses the broker address to advertise to a client, based on the client's listener.
 
-A listener that names no host (`PLAINTEXT://:9092`) and is not advertised anywhere has no address
-that is right for everybody: one client came over the loopback, another through a bridge. Such a
-broker tells each client, about itself, the address by which that client reached it. What others
-are told about this broker is what it registered with the controller.
+A listener that has no host (`PLAINTEXT://:9092`) and no advertised address has no single address
+that works for all clients: one client may connect over loopback and another through a container
+bridge. In that case the broker advertises itself with the local address of the client's connection.
+Other brokers advertise the address that this broker registered with the controller.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.image import BrokerImage
 
 Address = tuple[str, int]
-"""(host, port)"""
+"""A host and a port."""
 
 _ALL_INTERFACES = ("", "0.0.0.0", "::")
 _MAPPED_IPV4 = "::ffff:"
 
 
 def endpoint_for(context: RequestContext, broker: BrokerImage) -> Address | None:
-    """Where the client of this request reaches `broker`; None when it lacks the listener."""
+    """Return the address of `broker` on the client's listener, or None if it has none."""
     if broker.broker_id == context.services.node_id and _names_no_host(context):
         return _without_ipv4_mapping(context.local_address)
     endpoint = broker.endpoint(context.listener)
@@ -33,11 +33,14 @@ def _names_no_host(context: RequestContext) -> bool:
     settings = context.services.settings
     hosts = {listener.name: listener.host for listener in settings.listeners}
     if context.listener not in hosts:
-        return True  # added while the broker runs: where it listens is where it is reached
+        return True  # A dynamically added listener advertises the connection's address.
     return not settings.advertised_listeners and hosts[context.listener] in _ALL_INTERFACES
 
 
 def _without_ipv4_mapping(address: Address) -> Address:
-    """A dual-stack socket sees IPv4 clients by mapped addresses, which IPv4 hosts cannot dial."""
+    """Convert an IPv4-mapped IPv6 address to a plain IPv4 address.
+
+    A dual-stack socket reports mapped addresses, to which IPv4-only clients cannot connect.
+    """
     host, port = address
     return host.removeprefix(_MAPPED_IPV4), port

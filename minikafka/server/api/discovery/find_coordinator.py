@@ -1,8 +1,8 @@
-"""FindCoordinator (key 10, v0-6): who coordinates a group, transaction or share partition.
+"""Handler of FindCoordinator (key 10, v0-6) for groups, transactions and share partitions.
 
-v1 key types · v4 several keys (KIP-699) · v6 share groups (KIP-932). The coordinator is the leader
-of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the
-key hashes to; the first request creates that topic.
+v1 adds key types, v4 several keys per request (KIP-699) and v6 share groups (KIP-932). The key is
+hashed to a partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`, and
+the leader of that partition is the coordinator. The first request creates the internal topic.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class KeyType(IntEnum):
-    """What a key names."""
+    """The type of coordinator that a FindCoordinator request looks up."""
 
     GROUP = 0
     TRANSACTION = 1
@@ -39,13 +39,13 @@ _KEY_TYPES = frozenset(KeyType)
 _SEVERAL_KEYS_SINCE = 4
 _SHARE_SINCE = 6
 _OK_MESSAGE = "NONE"
-"""What versions 1 to 3 say on success."""
+"""The error message that versions 1 to 3 contain on success."""
 
 
 def refuse(
     context: RequestContext, request: FindCoordinatorRequest, error: KafkaError
 ) -> FindCoordinatorResponse:
-    """The error at every key, which names no broker then; here with a text."""
+    """Build a response that reports `error`, including its message, for every key."""
     refused = [_not_found(key, error) for key in _keys(context, request)]
     for each in refused:
         each.error_message = error.message
@@ -60,7 +60,7 @@ def refuse(
 def find_coordinator(
     context: RequestContext, request: FindCoordinatorRequest
 ) -> FindCoordinatorResponse:
-    """Look each key up by itself. Raises KafkaError 42 for a type of keys that nobody knows."""
+    """Find the coordinator of each key. Raises INVALID_REQUEST for an unknown key type."""
     if request.key_type not in _KEY_TYPES:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     found = per_item(
@@ -74,7 +74,11 @@ def _keys(context: RequestContext, request: FindCoordinatorRequest) -> list[str]
 
 
 def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
-    """Raises KafkaError 15 (none so far), 30, 31, 53, 42 (no key of that type)."""
+    """Return the coordinator of one key.
+
+    Raises COORDINATOR_NOT_AVAILABLE if the internal topic or its leader is not available yet,
+    INVALID_REQUEST for an invalid share partition key, or an authorization error.
+    """
     services, hashed = context.services, key
     coordinators: CoordinatorRuntime[Any]
     if key_type == KeyType.SHARE:

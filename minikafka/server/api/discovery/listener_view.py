@@ -1,7 +1,7 @@
-"""The cluster as a client of one listener sees it: reachable brokers, offline replicas.
+"""Computes which brokers and replicas are reachable for the clients of one listener.
 
-A broker that does not have the client's listener is offline for that client. Fenced brokers are not
-listed, though a partition still names one as its leader until another is elected.
+A broker that lacks the client's listener counts as offline for that client. Fenced brokers are not
+listed, but a fenced broker remains the leader of a partition until another leader is elected.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ NO_LEADER = -1
 
 
 class ListenerView:
-    """Reachable brokers, worked out once for a request and asked for each of its partitions."""
+    """The brokers that one client can reach, computed once per request."""
 
     __slots__ = ("_online", "addresses", "brokers")
 
     def __init__(self, context: RequestContext) -> None:
         self.brokers: dict[int, BrokerImage] = context.services.image.brokers
-        # Registered brokers with this listener, fenced ones included, in the order of their ids.
+        # The addresses of all brokers with this listener, including fenced brokers, sorted by id.
         self.addresses: dict[int, Address] = {}
         for broker_id in sorted(self.brokers):
             address = endpoint_for(context, self.brokers[broker_id])
@@ -37,7 +37,7 @@ class ListenerView:
         }
 
     def listed(self, *, include_fenced: bool = False) -> list[tuple[BrokerImage, Address]]:
-        """The brokers that clients are told, by id."""
+        """Return the brokers to advertise to the client, with their addresses, sorted by id."""
         return [
             (self.brokers[broker_id], address)
             for broker_id, address in self.addresses.items()
@@ -45,18 +45,18 @@ class ListenerView:
         ]
 
     def fingerprint(self) -> tuple[object, ...]:
-        """Equal for views that say the same of every partition."""
+        """Return a cache key that is equal for views that describe every partition identically."""
         return tuple(
             (broker_id, broker_id in self.addresses, broker.fenced, *broker.log_dirs)
             for broker_id, broker in self.brokers.items()
         )
 
     def leader(self, partition: PartitionImage) -> int:
-        """The partition's leader if the client can reach it, else -1."""
+        """Return the id of the partition's leader, or -1 if the client cannot reach the leader."""
         return partition.leader if partition.leader in self.addresses else NO_LEADER
 
     def offline_replicas(self, partition: PartitionImage) -> list[int]:
-        """Replicas on a fenced or unreachable broker, or in a directory that has failed."""
+        """Return the replicas on fenced or unreachable brokers or in failed directories."""
         return [
             broker_id
             for position, broker_id in enumerate(partition.replicas)
@@ -71,10 +71,10 @@ class ListenerView:
 
 
 def alive_controller_id(context: RequestContext) -> int:
-    """Any unfenced broker, -1 if there is none.
+    """Return a random unfenced broker to advertise as the controller, or -1 if there is none.
 
-    Brokers forward what only the active controller may decide, so KRaft names one at random and
-    spreads the administrators' requests.
+    In KRaft mode every broker forwards admin requests to the active controller, so a random choice
+    spreads those requests over the brokers.
     """
     services = context.services
     alive = [broker.broker_id for broker in services.image.brokers.values() if not broker.fenced]

@@ -1,16 +1,24 @@
-"""Metadata (key 3, v0-13): the brokers, and who leads the partitions of the topics asked for.
+"""Handler of Metadata (key 3, v0-13), which returns the brokers and the partition leaders.
 
-v1 rack, controller, internal flag, null for all topics · v2 cluster id · v3 throttle time · v4
-creation may be forbidden · v5 offline replicas · v7 leader epoch · v8 authorized operations
-(KIP-430; those of the cluster until v10) · v9 flexible · v10 topic ids in answers · v12 topics by
-id (KIP-516) · v13 a top-level error.
+Changes by version:
+- v1: rack, controller id, internal flag, and a null topic list for all topics
+- v2: cluster id
+- v3: throttle time
+- v4: the client can disable automatic topic creation
+- v5: offline replicas
+- v7: leader epoch
+- v8: authorized operations (KIP-430), which include those on the cluster until v10
+- v9: flexible encoding
+- v10: topic ids in the response
+- v12: topic ids in the request (KIP-516)
+- v13: top-level error
 
-A topic that nobody knows is created on the way, unless the request or `auto.create.topics.enable`
-says no. Creation is not waited for: the client is told that the topic is unknown, asks again some
-moments later, and finds it.
+An unknown topic is created automatically unless the request or `auto.create.topics.enable` disables
+that. The broker does not wait for the creation. It reports the topic as unknown, and the client
+finds the topic when it retries.
 
-A topic that the client may not describe is left out of the list of all; asked for by name, it is
-refused whether it exists or not.
+A request for all topics omits those that the client may not describe. If the client requests such a
+topic by name, it gets an authorization error whether or not the topic exists.
 """
 
 from __future__ import annotations
@@ -47,7 +55,7 @@ _VERSION_OF_TOPICS_BY_ID = 12
 def refuse_metadata(
     context: RequestContext, request: MetadataRequest, error: KafkaError
 ) -> MetadataResponse:
-    """No broker and no cluster id, and the error at every topic asked for."""
+    """Build a response that reports `error` for every topic and has no brokers or cluster id."""
     return MetadataResponse(
         error_code=int(error.code),
         topics=[
@@ -72,9 +80,10 @@ def refuse_metadata(
 def metadata(
     context: RequestContext, request: MetadataRequest
 ) -> MetadataResponse | Steps[MetadataResponse]:
-    """Describe the brokers on the client's listener and the topics asked for.
+    """Describe the requested topics and the brokers on the client's listener.
 
-    Raises `KafkaError` 42 for topic ids before v12, -1 for a topic with neither name nor id.
+    Raises INVALID_REQUEST if a request before v12 uses topic ids, and UNKNOWN_SERVER_ERROR if a
+    topic has neither a name nor an id.
     """
     with_operations = request.include_topic_authorized_operations
     topics, answers = TopicMetadata(context, with_operations), _topics(context, request)
@@ -86,7 +95,8 @@ def metadata(
     def respond_when_prepared() -> Steps[MetadataResponse]:
         for _ in steps:
             yield
-        # The response is of one moment: what has changed meanwhile is encoded now.
+        # The response must be a consistent snapshot, so anything that changed while this handler
+        # yielded is encoded again now.
         current = TopicMetadata(context, with_operations)
         encoded = current.encode(_topics(context, request))
         return _response(context, request, current.view, encoded)
@@ -113,7 +123,10 @@ def _response(
 
 
 def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
-    """Known topics in the order asked for; before them unknown ids, behind them the refused."""
+    """Look up the requested topics and return the image or an error entry for each.
+
+    The order is: unknown ids, known topics in request order, other errors, unauthorized topics.
+    """
     image, caller = context.services.image, context.caller
     asked = request.topics
     if asked is None or (not asked and context.version < _VERSION_OF_NULL_FOR_ALL):
@@ -122,7 +135,7 @@ def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
     _check_names(context, asked)
     topic_ids = dict.fromkeys(t.topic_id for t in asked if t.topic_id != ZERO_UUID)
     if topic_ids:
-        # One id in a request means that all of it goes by id; names are not looked at.
+        # If any topic is requested by id, all names in the request are ignored.
         answers = [_by_id(image, caller, topic_id) for topic_id in topic_ids]
     else:
         creates = _creates(context, request)
@@ -155,7 +168,7 @@ def _by_id(
 def _by_name(
     image: MetadataImage, caller: Caller, name: str, creates: bool
 ) -> TopicImage | MetadataResponseTopic:
-    """The topic; else it is denied (29), illegal (17), or unknown (3) and perhaps to be created."""
+    """Return the topic's image, or an error entry if it is unauthorized, illegal or unknown."""
     topic = image.topics.get(name)
     denial = caller.denial(Right.DESCRIBE_TOPIC, name)
     if not denial and topic is None and creates and not caller.may(Right.CREATE_IN_CLUSTER):
@@ -178,7 +191,7 @@ def _check_names(context: RequestContext, asked: list[MetadataRequestTopic]) -> 
             if topic.name is None or topic.topic_id != ZERO_UUID:
                 raise KafkaError(ErrorCode.INVALID_REQUEST)
         elif topic.name is None and topic.topic_id == ZERO_UUID:
-            # As Kafka 4.3 answers, whose handler fails there.
+            # Kafka 4.3 returns this error because its handler throws an exception here.
             raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
 
 

@@ -1,8 +1,9 @@
-"""What Metadata says of each topic, encoded once and kept until the topic or a broker changes.
+"""A cache of the encoded topic entries of Metadata responses.
 
-Every client asks again and again, and describing 10,000 partitions one by one takes a tenth of a
-second (`python -m bench.storage --only wide-requests`). But most differ only in their index from
-another one, whose bytes then serve for them, too.
+Clients request metadata often, and encoding 10,000 partitions individually takes about 0.1 s
+(`python -m bench.storage --only wide-requests`). A topic is therefore encoded once and reused until
+the topic or a broker changes. Most partitions differ from another partition only in their index, so
+they share its encoded bytes too.
 """
 
 from __future__ import annotations
@@ -30,17 +31,18 @@ _VERSION_OF_LISTENER_ERRORS = 6
 _VERSION_OF_TAGS = 9
 _UNSEEN = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _WORK_PER_STEP = 2000
-"""About 1 ms, counted in partitions that are the same as the one before."""
+"""The work units to spend before yielding (about 1 ms). One unit is one reused partition."""
 _WORK_OF_FINDING = 2
 _WORK_OF_ENCODING = 20
 _layout_of = lru_cache(Struct)
 _INDEX = slice(2, 6)
-"""Where an encoded partition has its index, in every version."""
+"""The position of the partition index in an encoded partition, which is the same in all versions.
+"""
 _MAX_VARIANTS = 8
 
 
 class _Alike(NamedTuple):
-    """A partition that equals this one is encoded by `pack(before, index, after)`."""
+    """A template that encodes partitions equal to `partition` with `pack(before, index, after)`."""
 
     partition: PartitionImage
     pack: Callable[[bytes, int, bytes], bytes]
@@ -49,10 +51,11 @@ class _Alike(NamedTuple):
 
 
 class TopicMetadata:
-    """The topics as one request sees them: in its version, with the brokers of its listener.
+    """Encodes topics for the API version and listener of one Metadata request.
 
-    Requests that see them alike share the encoded topics, in `services.encoded_topics`. Nothing
-    there depends on who asks: the authorized operations are put in afterwards.
+    Requests with the same version and the same view of the brokers share the cache in
+    `services.encoded_topics`. The cached bytes do not depend on the client's principal, because the
+    authorized operations are inserted afterwards.
     """
 
     def __init__(self, context: RequestContext, with_operations: bool) -> None:
@@ -74,7 +77,7 @@ class TopicMetadata:
             del variants[next(iter(variants))]
 
     def encode(self, answers: Iterable[TopicImage | MetadataResponseTopic]) -> EncodedArray:
-        """The `topics` of a response."""
+        """Return the encoded `topics` array of the response."""
         encoded = EncodedArray()
         for answer in answers:
             if isinstance(answer, MetadataResponseTopic):
@@ -95,15 +98,19 @@ class TopicMetadata:
         return encoded[0]
 
     def _put_operations(self, topic: bytes, name: str) -> bytes:
-        """They are the last field of an encoded topic, before its count of tags if it has one."""
+        """Write the client's authorized operations into an encoded topic.
+
+        They are the topic's last field, followed only by the tag count in flexible versions.
+        """
         operations = self._context.caller.authorized_operations(ResourceType.TOPIC, name)
         end = len(topic) - (self._context.version >= _VERSION_OF_TAGS)
         return topic[: end - 4] + operations.to_bytes(4) + topic[end:]
 
     def prepare(self, topics: Iterable[TopicImage]) -> Iterator[bool]:
-        """Encode the topics that have changed; yields True wherever others should get a turn.
+        """Encode and cache the topics that have changed.
 
-        It ends early if a broker has changed meanwhile.
+        The generator yields True whenever the caller should let other requests run. It stops early
+        if a broker changed while it was suspended.
         """
         work, last = 0, None
         for current in topics:
@@ -144,7 +151,7 @@ class TopicMetadata:
         if topic.name not in self._known:
             return False
         known = self._known[topic.name][0]
-        # Partitions are immutable, so this mostly compares identities.
+        # Partitions are immutable, so most of these comparisons are fast identity checks.
         return known.topic_id.int == topic.topic_id.int and known.partitions == topic.partitions
 
 
@@ -153,7 +160,7 @@ def _partition(
 ) -> MetadataResponsePartition:
     replicas, isr = partition.replicas, partition.isr
     if context.version == 0:
-        # The first clients wanted to see nodes that are there, and an error for the others.
+        # Version 0 lists only reachable replicas and reports an error if any were omitted.
         replicas = [broker_id for broker_id in replicas if broker_id in view.addresses]
         isr = [broker_id for broker_id in isr if broker_id in view.addresses]
     leader = view.leader(partition)

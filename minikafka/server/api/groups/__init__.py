@@ -1,1 +1,1 @@
-"""The handlers of groups and committed offsets; `coordinators.group` decides."""
+"""Handlers of the group and offset APIs. The logic behind them is in `coordinators.group`."""

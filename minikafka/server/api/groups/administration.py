@@ -1,6 +1,6 @@
-"""ListGroups (16), DescribeGroups (15), DeleteGroups (42): groups for administrators.
+"""Handlers of ListGroups (key 16), DescribeGroups (key 15) and DeleteGroups (key 42).
 
-Each broker knows the groups that it coordinates; administrators ask all of them.
+A broker knows only the groups that it coordinates, so admin clients query every broker.
 """
 
 from __future__ import annotations
@@ -47,8 +47,10 @@ _DELETED = "group %s is deleted with its offsets; by %s"
 
 @handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
 def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
-    """Every group of this broker that the client may describe, or all if it may describe the
-    cluster. All of it fails while one partition is loading.
+    """List the groups that this broker coordinates and that the client may describe.
+
+    A client that may describe the cluster sees all groups. The whole request fails while any
+    coordinator partition is loading.
     """
     caller = context.caller
     sees_all = caller.may(Right.DESCRIBE_CLUSTER)
@@ -79,7 +81,7 @@ def _refuse_description(
 def refuse_descriptions(
     context: RequestContext, request: DescribeGroupsRequest, error: KafkaError
 ) -> DescribeGroupsResponse:
-    """The error at every group asked for."""
+    """Build a DescribeGroups response that reports `error` for every requested group."""
     return DescribeGroupsResponse(
         groups=[_refuse_description(context, group_id, error) for group_id in request.groups]
     )
@@ -87,7 +89,7 @@ def refuse_descriptions(
 
 @handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
 def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> Steps[None]:
-    """Each group by itself."""
+    """Describe the requested classic groups. Errors are reported per group."""
     caller = context.caller
 
     def describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
@@ -119,7 +121,7 @@ def _refuse_deletion(group_id: str, error: KafkaError) -> DeletableGroupResult:
 def refuse_deletions(
     context: RequestContext, request: DeleteGroupsRequest, error: KafkaError
 ) -> DeleteGroupsResponse:
-    """The error at every group asked for."""
+    """Build a DeleteGroups response that reports `error` for every requested group."""
     return DeleteGroupsResponse(
         results=[_refuse_deletion(group_id, error) for group_id in request.groups_names]
     )
@@ -127,7 +129,7 @@ def refuse_deletions(
 
 @handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
 def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Steps[None]:
-    """Each group by itself; only groups without members can go."""
+    """Delete the requested groups, which must have no members. Errors are reported per group."""
     wanted = list(dict.fromkeys(request.groups_names))
     whole = LongResponse(
         context,
@@ -165,7 +167,7 @@ def _delete(
 
 
 async def _delete_share_group(context: RequestContext, group_id: str, waiter: Waiter) -> None:
-    """The share coordinator has its progress, which must go first."""
+    """Delete a share group after deleting its state from the share coordinator."""
     try:
         await context.services.share_group_states.delete_group(group_id)
     except KafkaError as error:

@@ -1,7 +1,7 @@
-"""ConsumerGroupHeartbeat (68, v0-1), ConsumerGroupDescribe (69, v0-1): consumer groups (KIP-848).
+"""Handlers of ConsumerGroupHeartbeat (key 68, v0-1) and ConsumerGroupDescribe (key 69, v0-1).
 
-They need the feature `group.version`, and `consumer` among the protocols that the broker offers.
-`coordinators.group` decides.
+These APIs (KIP-848) require the feature `group.version`, and `consumer` must be listed in
+`group.coordinator.rebalance.protocols`. The logic behind them is in `coordinators.group`.
 """
 
 from __future__ import annotations
@@ -40,16 +40,15 @@ RESUBSCRIPTION_LINGER_S = 0.025
 
 
 class _PendingResubscription(PendingResponse):
-    """Holds back for a moment the assignment that follows from a member's new subscription.
+    """A heartbeat response that briefly delays the new assignment after a subscription change.
 
-    librdkafka stops sending heartbeats for good if a revocation reaches it in the middle of
-    consecutive calls of subscribe and unsubscribe. Kafka's responses come too late for that.
+    librdkafka permanently stops sending heartbeats if it receives a revocation between consecutive
+    calls of subscribe and unsubscribe. Kafka responds too slowly to trigger that bug.
     """
 
     __slots__ = ()
 
     def answer(self, response: Struct) -> None:
-        """Send the response."""
         assert isinstance(response, ConsumerGroupHeartbeatResponse)
         if response.assignment is None:
             super().answer(response)
@@ -59,7 +58,7 @@ class _PendingResubscription(PendingResponse):
 
 
 def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Whether it has a subscription although it does not repeat all fields, as a join does."""
+    """Return whether a heartbeat changes the subscription and is not a full request."""
     return request.rebalance_timeout_ms == -1 and (
         request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     )
@@ -74,7 +73,7 @@ def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
 def consumer_group_heartbeat(
     context: RequestContext, request: ConsumerGroupHeartbeatRequest
 ) -> None:
-    """Join, go on, acknowledge what was given and taken, leave."""
+    """Authorize a member's heartbeat and pass it to the group coordinator."""
     require_protocol(context, _PROTOCOL, GROUP_VERSION)
     caller = context.caller
     for name in request.subscribed_topic_names or ():
@@ -92,7 +91,7 @@ def consumer_group_heartbeat(
 
 
 def _assigned_topics(group: DescribedGroup) -> list[str]:
-    """Those that a member has, or is to get."""
+    """Return the topics in the current and target assignments of the group's members."""
     return [
         topic.topic_name
         for member in group.members
@@ -112,6 +111,6 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
 def describe_consumer_groups(
     context: RequestContext, request: ConsumerGroupDescribeRequest
 ) -> Steps[None]:
-    """Each group by itself."""
+    """Describe the requested consumer groups. Errors are reported per group."""
     require_protocol(context, _PROTOCOL, GROUP_VERSION)
     return _DESCRIBER.answer(context, request)

@@ -1,4 +1,4 @@
-"""Which group ids are valid."""
+"""Validation of group ids."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 
 
 def require_group_id(group_id: str) -> None:
-    """KafkaError INVALID_GROUP_ID for the empty one, whoever coordinates it; only offsets may be
-    stored under it, as by clients of long ago."""
+    """Raise INVALID_GROUP_ID if the group id is empty, even if this broker is not the coordinator.
+
+    The empty id is allowed only for committed offsets, because very old clients used it for that.
+    """
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)

@@ -1,7 +1,8 @@
-"""JoinGroup (11), SyncGroup (14), Heartbeat (12), LeaveGroup (13): members of classic groups.
+"""Handlers of JoinGroup (key 11), SyncGroup (key 14), Heartbeat (key 12) and LeaveGroup (key 13).
 
-A JoinGroup is answered when its generation begins, a SyncGroup when the leader has handed the
-assignment in: both may wait for as long as a rebalance takes. `coordinators.group` decides.
+Members of classic groups use these APIs. The coordinator answers JoinGroup when the new generation
+starts, and SyncGroup when the group leader has sent the assignment, so both can wait for a whole
+rebalance. The logic behind them is in `coordinators.group`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _NULL_PROTOCOL_SINCE = 7
 def refuse_join(
     context: RequestContext, request: JoinGroupRequest, error: KafkaError
 ) -> JoinGroupResponse:
-    """The error, and the member id the client came with."""
+    """Build a JoinGroup error response that echoes the member id of the request."""
     return JoinGroupResponse(
         error_code=int(error.code),
         protocol_name=None if context.version >= _NULL_PROTOCOL_SINCE else "",
@@ -35,12 +36,11 @@ def refuse_join(
 
 
 class PendingJoin(PendingResponse):
-    """Fits the response to versions that have no null protocol."""
+    """A pending JoinGroup response that replaces a null protocol name with "" before v7."""
 
     __slots__ = ()
 
     def answer(self, response: Struct) -> None:
-        """Send the response."""
         assert isinstance(response, JoinGroupResponse)
         if response.protocol_name is None and self._context.version < _NULL_PROTOCOL_SINCE:
             response.protocol_name = ""
@@ -49,7 +49,7 @@ class PendingJoin(PendingResponse):
 
 @handles(ApiKey.JOIN_GROUP, refusal=refuse_join, needs=[Right.READ_GROUP])
 def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
-    """Join a group, or its next generation."""
+    """Add a member to a group, or let an existing member join the group's next generation."""
     require_group_id(request.group_id)
     pending = PendingJoin(context, request, refuse_join)
     client = Client(
@@ -64,7 +64,7 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
 
 @handles(ApiKey.SYNC_GROUP, needs=[Right.READ_GROUP])
 def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
-    """Hand in the assignment as the leader, and get the member's own part of it."""
+    """Respond with the member's assignment. The group leader's request carries all assignments."""
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     version = context.version
@@ -77,7 +77,7 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
 
 @handles(ApiKey.HEARTBEAT, needs=[Right.READ_GROUP])
 def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
-    """Extend the member's session; the response says whether a rebalance is in progress."""
+    """Extend the member's session and report whether a rebalance is in progress."""
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     context.services.groups.write(
@@ -89,7 +89,7 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
 
 @handles(ApiKey.LEAVE_GROUP, needs=[Right.READ_GROUP])
 def leave_group(context: RequestContext, request: LeaveGroupRequest) -> None:
-    """Leave, or be taken out by an administrator."""
+    """Remove members from a group, at their own request or at an administrator's."""
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     version = context.version

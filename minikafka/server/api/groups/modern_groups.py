@@ -1,4 +1,4 @@
-"""What the handlers of consumer, share and streams groups have in common."""
+"""Code shared by the handlers of consumer, share and streams groups."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def require_protocol(context: RequestContext, protocol: str, feature: str) -> None:
-    """Raises KafkaError 35 unless the cluster has the feature and this broker the protocol."""
+    """Raise UNSUPPORTED_VERSION unless the cluster feature and group protocol are enabled."""
     services = context.services
     require_feature(services.image.features, feature)
     if protocol not in services.settings.group_coordinator_rebalance_protocols:
@@ -35,37 +35,38 @@ def require_protocol(context: RequestContext, protocol: str, feature: str) -> No
 
 
 def client_of(context: RequestContext) -> Client:
-    """Who has sent a heartbeat."""
+    """Return the identity of the client that sent the request."""
     return Client(
         context.client_id or "", f"/{context.client_host}", context.version, context.caller
     )
 
 
 def error_fields(error: KafkaError) -> dict[str, Any]:
-    """The code, with a text where that says more than the code."""
+    """Return a response's error fields, with a null message in place of the default text."""
     text = None if error.message == error.code.message else error.message
     return {"error_code": int(error.code), "error_message": text}
 
 
 def refuse_with_reason(context: RequestContext, request: Message, error: KafkaError) -> Message:
-    """The refusal of a whole request."""
+    """Build a response that reports `error` at the top level, with any specific error message."""
     return response_class(context.api_key)(**error_fields(error))
 
 
 class Describer(NamedTuple):
-    """The describe API of one kind of group."""
+    """Implements the describe API for one type of group."""
 
     described_type: type[Any]
     describe: Callable[[GroupsState, str], Any]
     topics_in: Callable[[Any], Iterable[str]]
-    """Who may not describe all of these topics is not told about the group."""
+    """Returns the topics in a group's description. The client must be allowed to describe them all.
+    """
 
     def refuse(self, context: RequestContext, request: Any, error: KafkaError) -> Message:
-        """The error at every group asked for."""
+        """Build a response that reports `error` for every requested group."""
         return _response(context, [self._refuse_group(each, error) for each in request.group_ids])
 
     def answer(self, context: RequestContext, request: Any) -> Steps[None]:
-        """Each group by itself."""
+        """Describe the requested groups and send the response. Errors are reported per group."""
         count = len(request.group_ids)
         whole = LongResponse(context, request, self.refuse, count, partial(_response, context))
         for index, group_id in enumerate(request.group_ids):
@@ -85,7 +86,7 @@ class Describer(NamedTuple):
     def _describe(
         self, context: RequestContext, request: Any, group_id: str, shard: GroupCoordinatorShard
     ) -> Any:
-        """Raises KafkaError 29, 69."""
+        """Describe one group. Raises GROUP_ID_NOT_FOUND or TOPIC_AUTHORIZATION_FAILED."""
         caller = context.caller
         group = self.describe(shard.state, group_id)
         names = dict.fromkeys(self.topics_in(group))

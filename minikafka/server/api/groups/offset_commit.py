@@ -1,7 +1,8 @@
-"""OffsetCommit (8, v2-10), OffsetDelete (47, v0): how far groups have read.
+"""Handlers of OffsetCommit (key 8, v2-10) and OffsetDelete (key 47, v0).
 
-Topics are looked up here: the coordinator hears only of what exists, with its name and its id
-(v10 has ids in place of names).
+The handlers look up the topics, so the coordinator receives only existing partitions. For a commit
+it receives both the name and the id of each topic. OffsetCommit v10 identifies topics by id instead
+of by name.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _TOPIC_IDS_SINCE = 10
 def refuse_commit(
     context: RequestContext, request: OffsetCommitRequest, error: KafkaError
 ) -> OffsetCommitResponse:
-    """The error at every partition."""
+    """Build a response that reports `error` for every partition."""
     return OffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
 
 
@@ -59,7 +60,7 @@ def _refused(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitRe
 def offset_commit(
     context: RequestContext, request: OffsetCommitRequest
 ) -> OffsetCommitResponse | None:
-    """Commit what exists, refuse the rest by itself."""
+    """Commit a group's offsets. Unknown and unauthorized partitions fail individually."""
     image = context.services.image
     refused = _name_topics(context, request) if context.version >= _TOPIC_IDS_SINCE else []
     refused += take_refused_partitions(context, request.topics, _refused)
@@ -80,7 +81,10 @@ def offset_commit(
 def _name_topics(
     context: RequestContext, request: OffsetCommitRequest
 ) -> list[OffsetCommitResponseTopic]:
-    """Look the topics up by their ids; unknown ones leave the request and come back refused."""
+    """Fill in the request's topic names from their ids.
+
+    Topics with unknown ids are removed from the request, and their error results are returned.
+    """
     by_id = context.services.image.topics_by_id
     unknown = [topic for topic in request.topics if topic.topic_id not in by_id]
     request.topics = [topic for topic in request.topics if topic.topic_id in by_id]
@@ -91,7 +95,7 @@ def _name_topics(
 
 @handles(ApiKey.OFFSET_DELETE, needs=[Right.DELETE_GROUP], checks=[Right.READ_TOPIC])
 def offset_delete(context: RequestContext, request: OffsetDeleteRequest) -> None:
-    """Delete the offsets of partitions that exist."""
+    """Delete a group's committed offsets. Unknown and unauthorized partitions fail individually."""
     require_group_id(request.group_id)
     refused = take_refused_partitions(context, request.topics, _not_deleted)
     pending = PartlyRefusedResponse(context, request, refuse_with_error_code, refused)

@@ -1,7 +1,7 @@
-"""OffsetFetch (9, v1-10): what groups have committed.
+"""Handler of OffsetFetch (key 9, v1-10), which returns the committed offsets of groups.
 
-v2 null topics: all · v8 several groups (KIP-709) · v10 topic ids. A group that is unknown has
-committed nothing; that is no error.
+Since v2 a null topic list selects all topics. v8 adds several groups per request (KIP-709), and v10
+adds topic ids. An unknown group is not an error and is treated as having no offsets.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _NO_OFFSET = -1
 def refuse_fetch(
     context: RequestContext, request: OffsetFetchRequest, error: KafkaError
 ) -> OffsetFetchResponse:
-    """The error at every group, or as the one of the only group."""
+    """Build a response that reports `error` for every requested group."""
     groups = [_refuse_group(group.group_id, error) for group in _groups(context, request)]
     return _fetch_response(context, request, groups)
 
@@ -50,7 +50,7 @@ def refuse_fetch(
     ApiKey.OFFSET_FETCH, refusal=refuse_fetch, checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC]
 )
 def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> Steps[None]:
-    """Each group by itself."""
+    """Fetch the committed offsets of the requested groups. Errors are reported per group."""
     groups = _groups(context, request)
     whole = LongResponse(
         context, request, refuse_fetch, len(groups), partial(_fetch_response, context, request)
@@ -101,7 +101,7 @@ def _refuse_group(group_id: str, error: KafkaError) -> OffsetFetchResponseGroup:
 def _take_refused_topics(
     context: RequestContext, group: OffsetFetchRequestGroup
 ) -> list[OffsetFetchResponseTopics]:
-    """Topics with an unknown id, and those that may not be described, leave the request."""
+    """Remove unauthorized topics and unknown ids from the request and return their errors."""
     if group.topics is None:
         return []
     refused, allowed = [], []
@@ -138,7 +138,7 @@ def _refuse_topic(topic: OffsetFetchRequestTopics, error: KafkaError) -> OffsetF
 
 
 def _ids_for_names(context: RequestContext, found: OffsetFetchResponseGroup) -> None:
-    """Give each topic its id (v10); a deleted topic's offsets cannot be told."""
+    """Fill in the topic ids for v10 and later, and drop deleted topics, which have no id."""
     if context.version < _TOPIC_IDS_SINCE:
         return
     topics = context.services.image.topics
@@ -178,7 +178,7 @@ def _fetch_response(
 
 
 def _error_at_partitions(request: OffsetFetchRequest, code: int) -> list[OffsetFetchResponseTopic]:
-    """Version 1 has no error of the whole."""
+    """Report an error code for every partition, because v1 has no top-level error field."""
     return [
         OffsetFetchResponseTopic(
             name=topic.name,

@@ -1,7 +1,7 @@
-"""Requests that write offsets: what is unknown or may not be read never reaches the coordinator.
+"""Filters unknown and unauthorized partitions out of requests that change committed offsets.
 
-OffsetCommit, TxnOffsetCommit and OffsetDelete have the same shape but no classes in common: topics
-with a `name` and `partitions`, each with a `partition_index`.
+OffsetCommit, TxnOffsetCommit and OffsetDelete share no message classes but have the same shape:
+each topic has a `name` and `partitions`, and each partition has a `partition_index`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ ResponseTopic = TypeVar("ResponseTopic")
 def take_refused_partitions(
     context: RequestContext, topics: list[Any], refuse: Callable[[Any, ErrorCode], ResponseTopic]
 ) -> list[ResponseTopic]:
-    """Remove from the `topics` of a request what is denied or unknown, and return it refused."""
+    """Remove unknown and unauthorized partitions from `topics` and return their error results."""
     image, caller = context.services.image, context.caller
     refused = []
     for topic in topics:
@@ -48,7 +48,7 @@ def take_refused_partitions(
 
 
 class PartlyRefusedResponse(PendingResponse):
-    """The coordinator's response together with the topics that were `refused` beforehand."""
+    """A pending response that adds the rejected partitions to the coordinator's results."""
 
     __slots__ = ("_refused",)
 
@@ -59,20 +59,20 @@ class PartlyRefusedResponse(PendingResponse):
         self._refused = refused
 
     def answer(self, response: Struct) -> None:
-        """Send the response; partitions of one topic stand together."""
+        """Add the rejected partitions to their topics in the response and send it."""
         if self._refused:
             self._add_refused(response)
         super().answer(response)
 
     def fail(self, error: KafkaError) -> None:
-        """Send `error` for all that the coordinator was asked."""
+        """Report `error` for all partitions that were passed to the coordinator."""
         refusal = self._refusal(self._context, self._request, error)
         assert refusal is not None, "coordinators always answer"
         self.answer(refusal)
 
     def _add_refused(self, response: Any) -> None:
         if getattr(response, "error_code", 0):
-            return  # A response with an error of its own lists no topics.
+            return  # A response with a top-level error lists no topics.
         by_name = {topic.name: topic for topic in response.topics}
         for refused in self._refused:
             if refused.name in by_name:

@@ -1,6 +1,7 @@
-"""ShareGroupHeartbeat (76, v1), ShareGroupDescribe (77, v1): the members of share groups (KIP-932).
+"""Handlers of ShareGroupHeartbeat (key 76, v1) and ShareGroupDescribe (key 77, v1).
 
-They need the feature `share.version`. `coordinators.group.share` decides.
+These APIs (KIP-932) require the feature `share.version`. The logic behind them is in
+`coordinators.group.share`.
 """
 
 from __future__ import annotations
@@ -35,7 +36,10 @@ if TYPE_CHECKING:
     checks=[Right.DESCRIBE_TOPIC],
 )
 def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatRequest) -> None:
-    """Join, go on, leave. Partitions are assigned once their state has been made."""
+    """Authorize a member's heartbeat and pass it to the group coordinator.
+
+    A partition is assigned only after its share state has been initialized.
+    """
     services = context.services
     require_feature(services.image.features, SHARE_VERSION)
     for name in request.subscribed_topic_names or ():
@@ -64,6 +68,6 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
 def describe_share_groups(
     context: RequestContext, request: ShareGroupDescribeRequest
 ) -> Steps[None]:
-    """Each group by itself."""
+    """Describe the requested share groups. Errors are reported per group."""
     require_feature(context.services.image.features, SHARE_VERSION)
     return _DESCRIBER.answer(context, request)

@@ -1,6 +1,7 @@
-"""AlterShareGroupOffsets (91, v0), DeleteShareGroupOffsets (92, v0): where a queue goes on.
+"""Handlers of AlterShareGroupOffsets (key 91, v0) and DeleteShareGroupOffsets (key 92, v0).
 
-Both (KIP-932) are for groups without members. `services.share.group_states` carries them out.
+Both APIs (KIP-932) require a group without members. `broker_services.share.group_states` makes the
+changes.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
 
 def _readable_topic(context: RequestContext, name: str) -> TopicImage | KafkaError:
-    """The topic, or error 3 or 29."""
+    """Return the topic's image, or an error if it is unknown or the client may not read it."""
     return (
         context.caller.denial(Right.READ_TOPIC, name)
         or context.services.image.topics.get(name)
@@ -53,9 +54,10 @@ def _fail(
 async def alter_share_group_offsets(
     context: RequestContext, request: AlterShareGroupOffsetsRequest
 ) -> AlterShareGroupOffsetsResponse:
-    """Begin anew at these offsets, without delivery counts; that makes the group if need be.
+    """Reset a share group to the given start offsets and clear its delivery counts.
 
-    Raises KafkaError 24, 35, 68, 69.
+    The group is created if it does not exist. Raises INVALID_GROUP_ID, UNSUPPORTED_VERSION,
+    NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     require_feature(context.services.image.features, SHARE_VERSION)
     require_group_id(request.group_id)
@@ -89,7 +91,10 @@ async def alter_share_group_offsets(
 async def delete_share_group_offsets(
     context: RequestContext, request: DeleteShareGroupOffsetsRequest
 ) -> DeleteShareGroupOffsetsResponse:
-    """Forget the group's progress in these topics. Raises KafkaError 24, 35, 68, 69."""
+    """Delete a share group's state for the requested topics.
+
+    Raises INVALID_GROUP_ID, UNSUPPORTED_VERSION, NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+    """
     require_feature(context.services.image.features, SHARE_VERSION)
     require_group_id(request.group_id)
     topics = {each.topic_name: _readable_topic(context, each.topic_name) for each in request.topics}

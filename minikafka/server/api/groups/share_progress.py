@@ -1,7 +1,8 @@
-"""DescribeShareGroupOffsets (90, v0-1): how far share groups have got (KIP-932).
+"""Handler of DescribeShareGroupOffsets (key 90, v0-1; KIP-932), which reports a group's progress.
 
-v1 has the lag (KIP-1226): the records from the start offset to the end of the log, less those among
-them that are finished. The share coordinator knows the first and the last, the leader the end.
+v1 adds the lag (KIP-1226): the number of records between the group's start offset and the end of
+the log, minus those whose delivery is complete. The share coordinator provides the start offset and
+the completed count, and the partition leader provides the end offset.
 """
 
 from __future__ import annotations
@@ -42,7 +43,6 @@ _UNKNOWN: Final = -1
 _LAG_SINCE: Final = 1
 
 Place = tuple[str, int]
-"""(topic, partition)"""
 
 
 def _refuse_group(group_id: str, error: KafkaError) -> DescribeShareGroupOffsetsResponseGroup:
@@ -54,7 +54,7 @@ def _refuse_group(group_id: str, error: KafkaError) -> DescribeShareGroupOffsets
 def refuse_offsets(
     context: RequestContext, request: DescribeShareGroupOffsetsRequest, error: KafkaError
 ) -> DescribeShareGroupOffsetsResponse:
-    """The error at every group asked for."""
+    """Build a response that reports `error` for every requested group."""
     groups = [_refuse_group(group.group_id, error) for group in request.groups]
     return DescribeShareGroupOffsetsResponse(groups=groups)
 
@@ -67,7 +67,10 @@ def refuse_offsets(
 async def describe_share_group_offsets(
     context: RequestContext, request: DescribeShareGroupOffsetsRequest
 ) -> DescribeShareGroupOffsetsResponse:
-    """Each group by itself. What does not exist, or has no state, is at -1 and no error."""
+    """Describe the offsets of the requested share groups. Errors are reported per group.
+
+    A partition that does not exist or has no share state is reported with offset -1 and no error.
+    """
     require_feature(context.services.image.features, SHARE_VERSION)
     response = DescribeShareGroupOffsetsResponse()
     for group in request.groups:
@@ -81,7 +84,11 @@ async def describe_share_group_offsets(
 async def _describe(
     context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
 ) -> DescribeShareGroupOffsetsResponseGroup:
-    """Raises KafkaError 14, 15, 16, 30."""
+    """Describe the offsets of one share group.
+
+    Raises GROUP_AUTHORIZATION_FAILED, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE or
+    NOT_COORDINATOR.
+    """
     services, group_id = context.services, group.group_id
     context.caller.require(Right.DESCRIBE_GROUP, group_id)
     described = DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
@@ -114,7 +121,7 @@ async def _describe(
             answer.start_offset, answer.leader_epoch = summary.start_offset, summary.leader_epoch
             if place in ends and summary.delivery_complete_count >= 0:
                 lag = ends[place] - summary.start_offset - summary.delivery_complete_count
-                # What retention has deleted waits for nobody.
+                # Records that retention has deleted do not count towards the lag.
                 answer.lag = min(lag, ends[place] - starts.get(place, 0))
     return described
 
@@ -122,7 +129,11 @@ async def _describe(
 async def _wanted(
     context: RequestContext, group: DescribeShareGroupOffsetsRequestGroup
 ) -> list[tuple[str, list[int]]]:
-    """The partitions that are named, else all with a state that the client may know of."""
+    """Return the requested partitions by topic name.
+
+    If the request's topic list is null, return all initialized partitions that the client may
+    describe.
+    """
     if group.topics is not None:
         return [(topic.topic_name, topic.partitions) for topic in group.topics]
     initialized = await context.services.share_group_states.initialized(group.group_id)
@@ -137,7 +148,7 @@ async def _wanted(
 async def _log_offsets(
     services: BrokerServices, places: Iterable[Place], timestamp: int
 ) -> dict[Place, int]:
-    """What the leaders say; a partition whose leader does not answer is left out."""
+    """Query the partition leaders with ListOffsets. Partitions whose lookup fails are omitted."""
     by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
     for name, index in dict.fromkeys(places):
         partition = services.image.partition(name, index)

@@ -1,7 +1,7 @@
-"""StreamsGroupHeartbeat (88, v0), StreamsGroupDescribe (89, v0): streams groups (KIP-1071).
+"""Handlers of StreamsGroupHeartbeat (key 88, v0) and StreamsGroupDescribe (key 89, v0).
 
-They need the feature `streams.version`, and `streams` among the protocols that the broker offers.
-`coordinators.group.streams` decides.
+These APIs (KIP-1071) require the feature `streams.version`, and `streams` must be listed in
+`group.coordinator.rebalance.protocols`. The logic behind them is in `coordinators.group.streams`.
 """
 
 from __future__ import annotations
@@ -46,12 +46,12 @@ _REASON_LENGTH: Final = 500
 
 
 class _PendingHeartbeat(PendingResponse):
-    """Has the internal topics created that the group lacks, with the rights of this member."""
+    """A heartbeat response that creates missing internal topics with the member's permissions."""
 
     __slots__ = ()
 
     def answer(self, result: Any) -> None:
-        """Send the response of a `HeartbeatResult`."""
+        """Start creating the missing topics of a `HeartbeatResult` and send its response."""
         response, missing_topics = result
         if missing_topics:
             pause_s = _HEARTBEATS_BETWEEN_ATTEMPTS * response.heartbeat_interval_ms / 1000
@@ -62,7 +62,9 @@ class _PendingHeartbeat(PendingResponse):
         super().answer(response)
 
     def _create(self, topics: Sequence[CreatableTopic], pause_s: float) -> str | None:
-        """What is known to stand in the way, if anything."""
+        """Start creating the topics. Return the reason if creation is denied or has recently
+        failed.
+        """
         context = self._context
         caller = context.caller
         if not caller.may(Right.CREATE_IN_CLUSTER) and (
@@ -83,7 +85,7 @@ class _PendingHeartbeat(PendingResponse):
     checks=[Right.DESCRIBE_TOPIC, Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER],
 )
 def streams_group_heartbeat(context: RequestContext, request: StreamsGroupHeartbeatRequest) -> None:
-    """Join with a topology, go on, acknowledge the tasks that were given and taken, leave."""
+    """Authorize a member's heartbeat and pass it to the group coordinator."""
     require_protocol(context, _PROTOCOL, STREAMS_VERSION)
     if request.topology is not None:
         names = topic_names(request.topology.subtopologies)
@@ -115,6 +117,6 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _topics_of_topology)
 def describe_streams_groups(
     context: RequestContext, request: StreamsGroupDescribeRequest
 ) -> Steps[None]:
-    """Each group by itself."""
+    """Describe the requested streams groups. Errors are reported per group."""
     require_protocol(context, _PROTOCOL, STREAMS_VERSION)
     return _DESCRIBER.answer(context, request)

@@ -1,8 +1,8 @@
-"""TxnOffsetCommit (28, v0-5): a group's offsets become part of a producer's transaction.
+"""Handler of TxnOffsetCommit (key 28, v0-5), which adds a group's offsets to a transaction.
 
-v3 the consumer that they come from (KIP-447) · v4 TRANSACTION_ABORTABLE · v5 the group's partition
-is added to the transaction here, before it was by AddOffsetsToTxn (KIP-890). Until the transaction
-ends nobody sees them.
+The offsets are not visible until the transaction commits. v3 identifies the consumer (KIP-447), and
+v4 adds TRANSACTION_ABORTABLE. In v5 the broker adds the group's offsets partition to the
+transaction (KIP-890), which older clients do with AddOffsetsToTxn.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _OPERATIONS = {
 def refuse_commit(
     context: RequestContext, request: TxnOffsetCommitRequest, error: KafkaError
 ) -> TxnOffsetCommitResponse:
-    """The error at every partition."""
+    """Build a response that reports `error` for every partition."""
     return TxnOffsetCommitResponse(topics=[_refused(topic, error.code) for topic in request.topics])
 
 
@@ -68,7 +68,10 @@ def _refused(topic: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCo
 def txn_offset_commit(
     context: RequestContext, request: TxnOffsetCommitRequest
 ) -> TxnOffsetCommitResponse | None:
-    """Stage what exists, refuse the rest by itself. Raises KafkaError 24, 15, 16."""
+    """Add offsets to a transaction. Unknown and unauthorized partitions fail individually.
+
+    Raises INVALID_GROUP_ID, COORDINATOR_NOT_AVAILABLE or NOT_COORDINATOR.
+    """
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     refused = take_refused_partitions(context, request.topics, _refused)
@@ -80,7 +83,7 @@ def txn_offset_commit(
         raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
     try:
         partition = services.replicas.leader(CONSUMER_OFFSETS_TOPIC, index)
-    except KafkaError as error:  # Perhaps the metadata have only just named this broker.
+    except KafkaError as error:  # This broker may not have become the leader yet.
         raise KafkaError(ErrorCode.NOT_COORDINATOR) from error
     pending = PartlyRefusedResponse(context, request, refuse_commit, refused)
     _verify_and_stage(context, request, partition, pending)
@@ -93,7 +96,7 @@ def _verify_and_stage(
     partition: Partition,
     pending: PartlyRefusedResponse,
 ) -> None:
-    """Like produced batches, offsets begin a transaction only if its coordinator agrees."""
+    """Verify the transaction with its coordinator, as Produce does, and then write the offsets."""
     services = context.services
     producer = request.producer_id, request.producer_epoch
     operation = _OPERATIONS.get(context.version, TransactionSupportedOperation.DEFAULT_ERROR)
@@ -105,7 +108,7 @@ def _verify_and_stage(
     )
 
     def stage(groups: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
-        # Behind their marker, offsets would open a transaction that nobody ends.
+        # Offsets written after the transaction's marker would start a hanging transaction.
         partition.log.producers.check_guard(*producer, guard)
         groups.commit_in_transaction(request, pending, decision, now)
 
@@ -125,7 +128,7 @@ def _verify_and_stage(
 
 
 def _for_client(error: KafkaError) -> KafkaError:
-    """The error after which producers repeat a commit, for that after which they repeat a batch."""
+    """Convert the retriable error for Produce into the retriable error for TxnOffsetCommit."""
     if error.code is ErrorCode.NOT_ENOUGH_REPLICAS:
         return KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
     return error

@@ -1,1 +1,1 @@
-"""Writing and reading partitions: Produce, Fetch, ListOffsets, OffsetForLeaderEpoch."""
+"""Handlers of Produce, Fetch, ListOffsets and OffsetForLeaderEpoch."""

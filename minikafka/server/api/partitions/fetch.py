@@ -1,12 +1,20 @@
-"""Fetch (key 1, v4-18): batches of the log, at once or when there are enough.
+"""Handler of Fetch (key 1, v4-18), which returns record batches from partition logs.
 
-v5 log start offset · v7 sessions (KIP-227) · v9 leader epoch of the client (KIP-320) · v10 zstd ·
-v11 rack (KIP-392) · v12 last fetched epoch and divergence (KIP-595) · v13 topic ids (KIP-516) ·
-v15 replica state · v16 node endpoints (KIP-951) · v17, v18 fields of the metadata quorum.
+Changes by version:
+- v5: log start offset
+- v7: fetch sessions (KIP-227)
+- v9: the client's leader epoch (KIP-320)
+- v10: zstd
+- v11: rack (KIP-392)
+- v12: last fetched epoch and divergence (KIP-595)
+- v13: topic ids (KIP-516)
+- v15: replica state
+- v16: node endpoints (KIP-951)
+- v17, v18: fields for the metadata quorum
 
-Here a request becomes partitions and their results an answer. What may be read is decided by
-`replication.reading`, when there is enough by `replication.delayed_fetch`. An answer carries whole
-regions of segment files; nothing of a batch is decoded.
+This module only translates requests and responses. `replication.reading` decides which records are
+readable, and `replication.delayed_fetch` waits until there are enough. A response carries regions
+of segment files, and no batch is decoded.
 """
 
 from __future__ import annotations
@@ -51,7 +59,11 @@ _VERSION_OF_LEADER_HINTS = 16
 def refuse_fetch(
     context: RequestContext, request: FetchRequest, error: KafkaError
 ) -> FetchResponse:
-    """The error stands at the top (v7+) and, unless it is the session's, at partitions by name."""
+    """Build a response that reports `error` at the top level (since v7).
+
+    Versions that use topic names also report the error for each partition, unless it is a fetch
+    session error.
+    """
     results: FetchResults = []
     if error.code not in _SESSION_ERRORS and context.version < VERSION_OF_TOPIC_IDS:
         results = _at_every_partition(request, error)
@@ -70,10 +82,10 @@ def _at_every_partition(request: FetchRequest, error: KafkaError) -> FetchResult
 
 @handles(ApiKey.FETCH, refusal=refuse_fetch, checks=[Right.READ_TOPIC, Right.CLUSTER_ACTION])
 def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | None:
-    """Answer at once, or when there is enough."""
+    """Read the requested partitions and respond when there is enough data or on timeout."""
     services, params = context.services, _params(context, request)
     if services.authorizer is not None:
-        # A consumer's READ is asked for when a partition is looked up.
+        # A consumer's READ permission is checked later, when each partition is looked up.
         params.caller = context.caller
         if params.replica_id != CONSUMER and params.caller.denial(Right.CLUSTER_ACTION):
             return _refuse_replica(context, request)
@@ -99,8 +111,11 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
 
 
 def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResponse:
-    """For who is no node: 29 at every partition, as in Kafka, and no session, which would push a
-    consumer's out. Raises KafkaError 70 if it has had one, so that it names its partitions again.
+    """Reject a follower fetch from a client that lacks the CLUSTER_ACTION permission.
+
+    As in Kafka, every partition reports TOPIC_AUTHORIZATION_FAILED. No session is created, because
+    it could evict a consumer's session. An incremental fetch raises FETCH_SESSION_ID_NOT_FOUND, so
+    that the client sends its full list of partitions again.
     """
     if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
         raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
@@ -109,11 +124,14 @@ def _refuse_replica(context: RequestContext, request: FetchRequest) -> FetchResp
 
 
 def _params(context: RequestContext, request: FetchRequest) -> FetchParams:
-    """All but the partitions. Raises KafkaError -1 for an unknown isolation level, as Kafka."""
+    """Extract the parameters of a fetch that apply to all of its partitions.
+
+    As in Kafka, an unknown isolation level raises UNKNOWN_SERVER_ERROR.
+    """
     if request.isolation_level not in (READ_UNCOMMITTED, READ_COMMITTED):
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
     replica_id, broker_epoch = max(request.replica_id, CONSUMER), NO_EPOCH
-    state = request.replica_state  # where a replica names itself since v15
+    state = request.replica_state  # Since v15 a follower identifies itself in this field.
     if state is not None:
         broker_epoch = state.replica_epoch
         replica_id = state.replica_id if state.replica_id >= 0 else replica_id
@@ -139,7 +157,10 @@ def _size_bytes(results: FetchResults) -> int:
 def _withheld(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults, in_session: bool
 ) -> FetchResponse:
-    """For a client over its quota: no partitions. A session goes on, but none is begun."""
+    """Build an empty response for a client that exceeds its quota, and release the data read.
+
+    An existing fetch session is kept, but a session created by this request is removed.
+    """
     for fetch, read in results:
         partitions.take_back(fetch)
         if isinstance(read, PartitionRead):
@@ -153,7 +174,7 @@ def _withheld(
 def _response(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults
 ) -> FetchResponse:
-    """The whole response, with the way to leaders that have moved."""
+    """Build the Fetch response, including hints for partitions whose leader has moved."""
     topics: dict[object, FetchableTopicResponse] = {}
     failed = []
     for fetch, result in results:
@@ -175,13 +196,13 @@ def _response(
     response = FetchResponse(session_id=partitions.session_id, responses=list(topics.values()))
     if failed and context.version >= _VERSION_OF_LEADER_HINTS:
         endpoints = add_leader_hints(context, failed, LeaderIdAndEpoch, NodeEndpoint)
-        if partitions.replica_id == CONSUMER:  # A replica has its leaders from the metadata.
+        if partitions.replica_id == CONSUMER:  # Followers find leaders in the metadata log.
             response.node_endpoints = endpoints
     return response
 
 
 def _partition_data(index: int, result: PartitionRead | KafkaError) -> PartitionData:
-    """One partition of a response."""
+    """Convert the read result or error of one partition into its response entry."""
     if isinstance(result, KafkaError):
         return PartitionData(
             partition_index=index,
@@ -190,7 +211,7 @@ def _partition_data(index: int, result: PartitionRead | KafkaError) -> Partition
             records=b"",
             aborted_transactions=[] if result.code in UNRESOLVED else None,
         )
-    data = PartitionData()  # filled in, which is faster than keywords
+    data = PartitionData()  # Setting attributes is faster than passing keyword arguments.
     data.partition_index = index
     data.high_watermark = result.high_watermark
     data.last_stable_offset = result.last_stable_offset

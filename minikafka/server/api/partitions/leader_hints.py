@@ -1,4 +1,4 @@
-"""Where a moved leader is now (KIP-951): told in the answers of Produce v10+ and Fetch v16+."""
+"""Adds the new leader of a moved partition to Produce v10+ and Fetch v16+ responses (KIP-951)."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ def add_leader_hints(
     make_leader: Callable[..., Any],
     make_endpoint: Callable[..., Any],
 ) -> list[Any]:
-    """Set `current_leader` in each partition's answer that says that the leader has moved.
+    """Set `current_leader` in each partition result whose error means that the leader has moved.
 
-    Returns the endpoints of these leaders on the client's listener.
+    Return the endpoints of the new leaders on the client's listener.
     """
     image = context.services.image
     leaders: dict[int, None] = {}

@@ -1,10 +1,12 @@
-"""ListOffsets (key 2, v1-11) and OffsetForLeaderEpoch (key 23, v2-4): finding places in a log.
+"""Handlers of ListOffsets (key 2, v1-11) and OffsetForLeaderEpoch (key 23, v2-4).
 
-ListOffsets: v2 isolation level · v4 leader epochs (KIP-320) · v7 offset of the largest timestamp
-(KIP-734) · v8 earliest local, v9 latest tiered (KIP-405), v11 earliest not yet uploaded: without
-tiered storage the first is the log start and the others do not exist.
-OffsetForLeaderEpoch (KIP-101, KIP-320): where an epoch ended; a client or follower that has more
-of that epoch than the leader has something that was never committed, and cuts it off.
+ListOffsets v2 adds the isolation level, v4 leader epochs (KIP-320) and v7 the offset of the largest
+timestamp (KIP-734). v8, v9 and v11 add the earliest local, latest tiered (KIP-405) and earliest
+pending upload offsets. This broker has no tiered storage, so the earliest local offset is the log
+start offset and the other two do not exist.
+
+OffsetForLeaderEpoch (KIP-101, KIP-320) returns the end offset of a leader epoch. A client or
+follower uses it to detect and truncate records that the leader does not have.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.rights import Right
 
 CONSUMER, DEBUGGING = -1, -2
-"""Replica ids of a consumer, and of a tool that asks each replica for itself."""
+"""The replica ids that identify a consumer and a debugging tool, which may also query followers."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 
 LATEST = -1
@@ -44,7 +46,7 @@ MAX_TIMESTAMP = -3
 EARLIEST_LOCAL = -4
 LATEST_TIERED = -5
 EARLIEST_PENDING_UPLOAD = -6
-# The first version that knows a special timestamp.
+# The first API version that supports each special timestamp.
 _VERSION_OF_SPECIAL = {
     LATEST: 1,
     EARLIEST: 1,
@@ -59,7 +61,7 @@ _VERSION_OF_OFFSET_NOT_AVAILABLE = 5
 
 
 class Found(NamedTuple):
-    """A place in a log; `NOTHING` when no record answers the question, which is no error."""
+    """The result of an offset lookup. It is `NOTHING`, and not an error, if no record matches."""
 
     offset: int
     timestamp: int
@@ -72,7 +74,7 @@ NOTHING = Found(-1, -1, -1)
 def refuse_list_offsets(
     context: RequestContext, request: ListOffsetsRequest, error: KafkaError
 ) -> ListOffsetsResponse:
-    """The error at every partition asked for."""
+    """Build a ListOffsets response that reports `error` for every requested partition."""
     return ListOffsetsResponse(
         topics=[
             ListOffsetsTopicResponse(
@@ -88,9 +90,10 @@ def refuse_list_offsets(
 def list_offsets(
     context: RequestContext, request: ListOffsetsRequest
 ) -> Steps[ListOffsetsResponse]:
-    """Find the offset of a timestamp, or of a special one, in each partition.
+    """Look up the offset for a timestamp, or a special offset such as the latest, in each
+    partition.
 
-    An answer names a partition once: one that is asked for twice gets neither offset, but 42.
+    A partition that is requested more than once gets a single result with INVALID_REQUEST.
     """
     if request.isolation_level not in (READ_UNCOMMITTED, READ_COMMITTED):
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
@@ -127,7 +130,12 @@ def _offset(
     wanted: ListOffsetsPartition,
     repeated: set[tuple[str, int]],
 ) -> Steps[ListOffsetsPartitionResponse]:
-    """Raises `KafkaError`: 42 asked twice, 35 unknown special timestamp, 3, 6, 74, 75, 5 or 78."""
+    """Look up the offset in one partition.
+
+    Raises INVALID_REQUEST for a duplicate partition, UNSUPPORTED_VERSION for an unknown special
+    timestamp, and OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE before v5) while a new leader's high
+    watermark lags. Errors from the partition lookup and the leader epoch check are passed on.
+    """
     if (topic, wanted.partition_index) in repeated:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     timestamp = wanted.timestamp
@@ -200,10 +208,10 @@ def _readable_end(request: ListOffsetsRequest, partition: Partition) -> int:
 
 
 def _lags_behind_its_epoch(partition: Partition) -> bool:
-    """Whether the high watermark is still below where this leader's epoch began.
+    """Return whether the high watermark is still below the start of the current leader epoch.
 
-    Just after an election it may be older than the former leader's; telling it as the end would
-    let the end move backwards for a consumer.
+    Just after an election, the new leader's high watermark may be lower than the old leader's.
+    Reporting it would make the end offset move backwards for consumers.
     """
     log = partition.log
     epochs = log.leader_epochs.entries()
@@ -222,7 +230,7 @@ def _not_available(version: int) -> KafkaError:
 def _epoch_of_log_start(partition: Partition) -> int:
     log = partition.log
     if log.log_start_offset == log.log_end_offset:
-        return partition.leader_epoch  # The next record will be there, and of this epoch.
+        return partition.leader_epoch  # The log is empty, and the next record will have this epoch.
     return log.leader_epochs.at(log.log_start_offset)
 
 
@@ -235,7 +243,7 @@ def _failed_offset(wanted: ListOffsetsPartition, error: KafkaError) -> ListOffse
 def refuse_epochs(
     context: RequestContext, request: OffsetForLeaderEpochRequest, error: KafkaError
 ) -> OffsetForLeaderEpochResponse:
-    """The error at every partition asked for."""
+    """Build an OffsetForLeaderEpoch response that reports `error` for every requested partition."""
     return OffsetForLeaderEpochResponse(
         topics=[
             OffsetForLeaderTopicResult(
@@ -255,7 +263,7 @@ def refuse_epochs(
 def offset_for_leader_epoch(
     context: RequestContext, request: OffsetForLeaderEpochRequest
 ) -> OffsetForLeaderEpochResponse:
-    """Tell where each epoch asked for ended in this leader's log."""
+    """Return the end offset of each requested epoch in the leader's log."""
 
     return OffsetForLeaderEpochResponse(
         topics=[
@@ -273,7 +281,11 @@ def offset_for_leader_epoch(
 def _end_of_epoch(
     context: RequestContext, topic: str, wanted: OffsetForLeaderPartition
 ) -> EpochEndOffset:
-    """(-1, -1) for an epoch that this log does not know; raises `KafkaError` 3, 6, 29, 74, 75."""
+    """Return the end offset of one epoch. Both epoch and offset are -1 if the epoch is unknown.
+
+    Raises TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
+    FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
+    """
     caller = context.caller
     if not caller.may(Right.CLUSTER_ACTION):
         caller.require(Right.DESCRIBE_TOPIC, topic)

@@ -1,13 +1,15 @@
-"""Produce (key 0, v3-13): batches go to the log as the bytes they came in.
+"""Handler of Produce (key 0, v3-13), which appends record batches without re-encoding them.
 
-v5 log start offset · v8 record errors and a message · v9 flexible · v10 leader hints (KIP-951) ·
-v12 the client speaks transactions v2 · v13 topic ids. Advertised from 0 for old librdkafka, but
-below 3 the connection is closed, as Kafka does.
+v5 adds the log start offset, v8 record errors and an error message, v9 the flexible encoding, v10
+leader hints (KIP-951), v12 transaction version 2 and v13 topic ids. The broker advertises versions
+from v0 for old librdkafka clients but, like Kafka, closes the connection on a version below v3.
 
-Here a request becomes batches and their results an answer; what may be written is decided by
-`replication.appending`. Only bytes that cannot be a batch of any format fail their partition here
-and the whole request there. acks=0 is never answered; an error in it closes the connection, so that
-the client notices.
+This module only translates requests and responses. `replication.appending` validates and writes the
+batches. One difference from Kafka is that bytes that are not a batch of any format fail only their
+own partition instead of the whole request.
+
+A request with acks=0 gets no response. If it fails, the broker closes the connection so that the
+client notices.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ _WITHOUT_LOG_START = (
 def refuse_produce(
     context: RequestContext, request: ProduceRequest, error: KafkaError
 ) -> ProduceResponse | None:
-    """A refused request names every partition with the error; with acks=0 the connection goes."""
+    """Report `error` for every partition in a response, or close the connection if acks=0."""
     if request.acks == 0:
         context.exchange.close(f"produce with acks=0 failed: {error}")
         return None
@@ -60,7 +62,7 @@ def refuse_produce(
     ApiKey.PRODUCE, refusal=refuse_produce, checks=[Right.WRITE_TOPIC, Right.WRITE_TRANSACTIONAL_ID]
 )
 def produce(context: RequestContext, request: ProduceRequest) -> Result:
-    """Append every partition's batch; answer now, or when that is replicated and flushed."""
+    """Append each partition's batch and respond once it is replicated and flushed as required."""
     batches = _batches(request)
     if not any(map(is_transactional, batches.values())):
         denied = {} if context.services.authorizer is None else _denied(context, request, batches)
@@ -71,13 +73,13 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
     if context.services.authorizer is not None:
         context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
         denied = _denied(context, request, batches)
-    # The coordinator must not add to a transaction what its producer may not write to.
+    # Partitions that the producer may not write to must not be added to the transaction.
     allowed = {key: batches[key] for key in batches if key not in denied} if denied else batches
     verification = context.services.transaction_verification
     verified = verification.verify(request.transactional_id, allowed, context.version)
     if verified.done():
         return _append(context, request, batches, verified.result() | denied)
-    # The request's frame is gone by then.
+    # Copy the batches, because the request's buffer is reused before verification completes.
     copies = {key: batch and memoryview(bytearray(batch)) for key, batch in batches.items()}
 
     async def append_when_verified() -> ProduceResponse | None:
@@ -87,7 +89,7 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
 
 
 def _batches(request: ProduceRequest) -> Batches:
-    """Of several batches for one partition the last counts."""
+    """Return the batch for each partition. If a partition is repeated, its last batch is used."""
     batches: Batches = {}
     known: dict[object, RequestedPartition] = {}
     for topic in request.topic_data:
@@ -100,9 +102,10 @@ def _batches(request: ProduceRequest) -> Batches:
 
 
 def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) -> Verified:
-    """The partitions that the client may not write to, each with its error.
+    """Return an error for each partition that the client may not write to.
 
-    An unknown id is among them: its topic may appear while a transaction is being verified.
+    Unknown topic ids are rejected too. Otherwise the topic could appear while the transaction is
+    being verified and be written without authorization.
     """
     caller, by_id = context.caller, context.services.image.topics_by_id
     errors: dict[object, KafkaError] = {}
@@ -162,12 +165,12 @@ def _append(
 
 
 def _response(context: RequestContext, results: ProduceResults, errors: Errors) -> ProduceResponse:
-    """The whole response. `errors` are of batches that are in the log, but not acknowledged."""
+    """Build the Produce response. `errors` covers appended but unacknowledged batches."""
     topics: dict[object, TopicProduceResponse] = {}
     failed = []
     for requested, result in results:
         if isinstance(result, Appended):
-            answer = PartitionProduceResponse()  # filled in, which is faster than keywords
+            answer = PartitionProduceResponse()  # This is faster than passing keyword arguments.
             answer.index = requested.index
             answer.base_offset = result.base_offset
             answer.log_append_time_ms = result.log_append_time
@@ -192,14 +195,17 @@ def _response(context: RequestContext, results: ProduceResults, errors: Errors) 
 
 
 def _refused(requested: RequestedPartition, error: KafkaError) -> PartitionProduceResponse:
-    """For a batch that was not appended. Only errors that the log found tell its start offset."""
+    """Build the result for a batch that was not appended.
+
+    The result includes the log start offset only if the error came from the log itself.
+    """
     refused = PartitionProduceResponse(
         index=requested.index, error_code=int(error.code), base_offset=-1, log_append_time_ms=-1
     )
     is_from_the_log = error.code not in _WITHOUT_LOG_START
     if isinstance(error, InvalidRecordsError):
         is_from_the_log = not error.before_log
-        # Only a refused batch is explained; the other codes speak for themselves, as in Kafka.
+        # As in Kafka, only an invalid batch gets an error message.
         refused.error_message = error.message or None
         refused.record_errors = [
             BatchIndexAndErrorMessage(batch_index=index, batch_index_error_message=message)

@@ -1,1 +1,1 @@
-"""The handlers of share partitions (KIP-932): at their leader, and at the share coordinator."""
+"""Handlers of the share partition APIs (KIP-932) on partition leaders and share coordinators."""

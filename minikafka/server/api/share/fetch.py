@@ -1,8 +1,9 @@
-"""ShareFetch (key 78) and ShareAcknowledge (key 79), v1-2: a member takes records of a queue, and
-says what has become of them (KIP-932).
+"""Handlers of ShareFetch (key 78, v1-2) and ShareAcknowledge (key 79, v1-2).
 
-v2 modes of acquiring (KIP-1206), renewal of locks (KIP-1222). Acknowledgements come first, and are
-answered when the share coordinator has them; so a fetch finds the window as they have left it.
+Members of a share group use these APIs to acquire and acknowledge records (KIP-932). v2 adds
+acquire modes (KIP-1206) and lock renewal (KIP-1222). The broker applies a request's
+acknowledgements first and waits until the share coordinator has stored them. Only then does it
+acquire new records.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _RIGHTS: Final = (Right.READ_GROUP, Right.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
-    """The code at the top, without partitions; a text only where it says what to do."""
+    """Build a response with a top-level error. Only UNSUPPORTED_VERSION includes a message."""
     kind = ShareFetchResponse if context.api_key == ApiKey.SHARE_FETCH else ShareAcknowledgeResponse
     text = error.message if error.code == ErrorCode.UNSUPPORTED_VERSION else None
     return kind(error_code=int(error.code), error_message=text)
@@ -60,7 +61,11 @@ def refuse(context: RequestContext, request: Request, error: KafkaError) -> Mess
 
 @handles(ApiKey.SHARE_FETCH, refusal=refuse, checks=_RIGHTS)
 def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
-    """Acknowledge, then acquire. Raises KafkaError 30, 35, 42, 122, 123."""
+    """Apply the request's acknowledgements and then acquire records for the member.
+
+    Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
+    or INVALID_SHARE_SESSION_EPOCH.
+    """
     group_id, member_id = _member(context, request)
     manager, epoch = context.services.share.partitions, request.share_session_epoch
     said = {place: batches for place, batches in _named(request).items() if batches}
@@ -73,7 +78,7 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if epoch != INITIAL_EPOCH:
         session = manager.sessions.advance(group_id, member_id, epoch)
-    elif context.exchange.closed:  # Nothing would end its session.
+    elif context.exchange.closed:  # A session on a closed connection would never be removed.
         return
     else:
         try:
@@ -95,7 +100,11 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
 
 @handles(ApiKey.SHARE_ACKNOWLEDGE, refusal=refuse, checks=_RIGHTS)
 def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> None:
-    """Raises KafkaError 30, 35, 42, 122, 123."""
+    """Apply the request's acknowledgements and respond when they are stored.
+
+    Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
+    or INVALID_SHARE_SESSION_EPOCH.
+    """
     group_id, member_id = _member(context, request)
     sessions = context.services.share.partitions.sessions
     session = sessions.advance(group_id, member_id, request.share_session_epoch)
@@ -118,7 +127,7 @@ def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> No
 
 
 def _member(context: RequestContext, request: Request) -> tuple[str, str]:
-    """(group id, member id) of a request that may be served."""
+    """Validate and authorize the request, and return its group id and member id."""
     require_feature(context.services.image.features, SHARE_VERSION)
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -129,7 +138,7 @@ def _member(context: RequestContext, request: Request) -> tuple[str, str]:
 
 
 def _named(request: Request) -> dict[TopicIdPartition, list[Any]]:
-    """The acknowledgements of each partition, which may be named more than once."""
+    """Return the request's acknowledgement batches by partition, merging duplicate partitions."""
     named: dict[TopicIdPartition, list[Any]] = {}
     for topic in request.topics:
         for partition in topic.partitions:
@@ -145,8 +154,10 @@ def _acknowledge(
     said: dict[TopicIdPartition, list[Any]],
     then: Callable[[Acknowledged], None],
 ) -> None:
-    """Apply acknowledgements, end the session if this is its last request, and go on when every
-    partition has its result."""
+    """Apply acknowledgements and call `then` when every partition has a result.
+
+    The share session is closed if this is its final request.
+    """
     manager, caller = context.services.share.partitions, context.caller
     acknowledged: Acknowledged = {}
     is_applied = False
@@ -200,7 +211,11 @@ def _respond(
     acknowledged: Acknowledged,
     results: ShareFetchResults | KafkaError,
 ) -> None:
-    """The partitions with records, an error or an acknowledgement's result, and the new ones."""
+    """Send the ShareFetch response.
+
+    It lists the partitions that have records, an error or an acknowledgement result, and those that
+    are new in the session.
+    """
     if isinstance(results, KafkaError):
         context.send_response(refuse(context, request, results))
         return
@@ -253,14 +268,20 @@ def _fill(
 def _leader_hints(
     context: RequestContext, messages: Any, answers: dict[TopicIdPartition, Any], errors: Any
 ) -> list[Any]:
-    """`messages` is the module of the response; `errors` has the partitions that may have moved."""
+    """Add leader hints for the partitions in `errors` and return the leaders' endpoints.
+
+    `messages` is the module that defines the response's classes.
+    """
     failed = [(RequestedPartition("", *at), answers[at]) for at, error in errors.items() if error]
     return add_leader_hints(context, failed, messages.LeaderIdAndEpoch, messages.NodeEndpoint)
 
 
 class _LateRefusal:
-    """There is no room for a session: the answer takes the request's time, or its client would ask
-    again without a pause."""
+    """An error response that is delayed by the request's maximum wait time.
+
+    It is used when the share session cache is full, so that the client does not retry in a tight
+    loop.
+    """
 
     def __init__(
         self, context: RequestContext, request: ShareFetchRequest, error: KafkaError
@@ -272,7 +293,7 @@ class _LateRefusal:
         context.exchange.when_closed(partial(purgatory.release, self))
 
     def try_complete(self) -> None:
-        """It waits for nothing but time."""
+        """Do nothing, because only the timeout completes this operation."""
 
     def expire(self) -> None:
         self._context.send_response(self._response)

@@ -1,8 +1,9 @@
-"""What brokers ask of the share coordinator (keys 83-87, KIP-932), each about many partitions.
+"""Handler of the share coordinator's APIs (keys 83 to 87; KIP-932), which only brokers call.
 
-The group coordinator initializes, summarizes and deletes states; the leader of a partition reads
-and writes them. WriteShareGroupState v1 and ReadShareGroupStateSummary v1 count the finished
-records, for the lag (KIP-1226).
+Each request covers many partitions. The group coordinator initializes, summarizes and deletes share
+states, and partition leaders read and write them. WriteShareGroupState v1 and
+ReadShareGroupStateSummary v1 add the count of completed deliveries, from which the lag is computed
+(KIP-1226).
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 
 
 def refuse(context: RequestContext, request: Any, error: KafkaError) -> Message:
-    """The error at every partition."""
+    """Build a response that reports `error` for every partition."""
     api = STATE_APIS[context.api_key]
     results = [api.failed(data.partition, error) for t in request.topics for data in t.partitions]
     return api.response_to(request, results)
@@ -35,7 +36,10 @@ def refuse(context: RequestContext, request: Any, error: KafkaError) -> Message:
 
 @handles(*STATE_APIS, refusal=refuse, needs=[Right.CLUSTER_ACTION])
 def share_group_state(context: RequestContext, request: Any) -> Message | None:
-    """Have the coordinator of each partition decide; without a group nothing is, as in Kafka."""
+    """Pass each partition of the request to its share coordinator shard.
+
+    As in Kafka, a request with an empty group id gets an empty response.
+    """
     api = STATE_APIS[context.api_key]
     if not request.group_id:
         return api.response()

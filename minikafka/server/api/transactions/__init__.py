@@ -1,1 +1,1 @@
-"""The handlers of transactions, and what brokers ask each other for them: verification, markers."""
+"""Handlers of the transaction APIs, including verification and markers between brokers."""

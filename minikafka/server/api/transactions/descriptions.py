@@ -1,7 +1,8 @@
-"""ListTransactions (66, v0-2), DescribeTransactions (65, v0): transactions from outside (KIP-664).
+"""Handlers of ListTransactions (key 66, v0-2) and DescribeTransactions (key 65, v0; KIP-664).
 
-Each broker knows the transactions that it coordinates; administrators ask all of them. v1 running
-longer than (KIP-994) · v2 ids that match a regular expression (KIP-1152).
+A broker knows only the transactions that it coordinates, so admin clients query every broker.
+ListTransactions v1 can filter by duration (KIP-994), and v2 by a regular expression for the
+transactional id (KIP-1152).
 """
 
 from __future__ import annotations
@@ -40,8 +41,10 @@ if TYPE_CHECKING:
 
 @handles(ApiKey.LIST_TRANSACTIONS, checks=[Right.DESCRIBE_TRANSACTIONAL_ID])
 def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps[None]:
-    """Every transaction of this broker that passes the filters and that the client may describe;
-    all fails while one partition is loading. Raises KafkaError 128 for a pattern that is none.
+    """List this broker's transactions that match the filters and that the client may describe.
+
+    The whole request fails while any coordinator partition is loading. Raises
+    INVALID_REGULAR_EXPRESSION if the pattern is invalid.
     """
     caller, describe = context.caller, Right.DESCRIBE_TRANSACTIONAL_ID
     pattern = _pattern(request.transactional_id_pattern)
@@ -88,7 +91,7 @@ def _refuse_description(
 def refuse_descriptions(
     context: RequestContext, request: DescribeTransactionsRequest, error: KafkaError
 ) -> DescribeTransactionsResponse:
-    """The error at every id asked for."""
+    """Build a response that reports `error` for every requested transactional id."""
     return DescribeTransactionsResponse(
         transaction_states=[_refuse_description(each, error) for each in request.transactional_ids]
     )
@@ -100,7 +103,7 @@ def refuse_descriptions(
     checks=[Right.DESCRIBE_TRANSACTIONAL_ID, Right.DESCRIBE_TOPIC],
 )
 def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> Steps[None]:
-    """Each transactional id by itself."""
+    """Describe each transactional id. Errors are reported per id."""
     ids, caller = request.transactional_ids, context.caller
     whole = LongResponse(
         context,
@@ -122,7 +125,7 @@ def describe_all(context: RequestContext, request: DescribeTransactionsRequest) 
 def _describe(
     caller: Caller, transactional_id: str, shard: TransactionCoordinatorShard
 ) -> describe_transactions.TransactionState:
-    """Without the topics that `caller` may not see."""
+    """Describe one transactional id, omitting the topics that `caller` may not describe."""
     state = shard.describe(transactional_id)
     state.topics = [each for each in state.topics if caller.may(Right.DESCRIBE_TOPIC, each.topic)]
     return state

@@ -1,9 +1,9 @@
-"""InitProducerId (key 22, v0-5): an id for a producer that writes idempotently or in transactions.
+"""Handler of InitProducerId (key 22, v0-5) for idempotent and transactional producers.
 
-v3 the present id and epoch (KIP-360) · v4 PRODUCER_FENCED · v5 TRANSACTION_ABORTABLE (KIP-890);
-v6 (two-phase commit) is unstable in Kafka 4.3 and not advertised. Without a transactional id any
-broker gives a fresh id with epoch 0, whatever the producer had before. With one its transaction
-coordinator decides.
+v3 adds the producer's current id and epoch (KIP-360), v4 PRODUCER_FENCED and v5
+TRANSACTION_ABORTABLE (KIP-890). v6 (two-phase commit) is unstable in Kafka 4.3 and is not
+advertised. If the request has no transactional id, any broker returns a new producer id with epoch
+0. Otherwise the transaction coordinator handles the request.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _FENCED_SINCE = 4
 def refuse_producer(
     context: RequestContext, request: InitProducerIdRequest, error: KafkaError
 ) -> InitProducerIdResponse:
-    """The error, with neither id nor epoch."""
+    """Build an error response. Before v4, PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH."""
     code = error.code
     if code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
         code = ErrorCode.INVALID_PRODUCER_EPOCH
@@ -41,10 +41,11 @@ def refuse_producer(
 def init_producer_id(
     context: RequestContext, request: InitProducerIdRequest
 ) -> InitProducerIdResponse | None:
-    """A fresh producer id with epoch 0, or what the transaction coordinator says.
+    """Return a new producer id, or pass a transactional producer's request to its coordinator.
 
-    Raises `KafkaError`: 14 until the first block of ids is here, 42 for one of id and epoch
-    without the other or an empty transactional id, 50 for its timeout, 31, 53.
+    Raises COORDINATOR_LOAD_IN_PROGRESS until the broker has a block of producer ids. Raises
+    INVALID_REQUEST if the transactional id is empty or only one of producer id and epoch is set.
+    May also raise INVALID_TRANSACTION_TIMEOUT or an authorization error.
     """
     caller = context.caller
     if request.transactional_id is not None:

@@ -1,9 +1,9 @@
-"""AddPartitionsToTxn (24, v0-5), AddOffsetsToTxn (25, v0-4), EndTxn (26, v0-5): the course of a
-transaction.
+"""Handlers of AddPartitionsToTxn (key 24), AddOffsetsToTxn (key 25) and EndTxn (key 26).
 
-AddPartitionsToTxn: up to v3 from a producer for its transaction, from v4 on from brokers for many
-(KIP-890), which may only ask. EndTxn v5: the answer has the producer's next epoch. PRODUCER_FENCED
-is known since v2 of each, before it was INVALID_PRODUCER_EPOCH.
+Producers send AddPartitionsToTxn v0-3 for their own transaction. Brokers send v4-5 for many
+transactions, and may only verify partitions instead of adding them (KIP-890). AddOffsetsToTxn has
+v0-4. EndTxn has v0-5, and the v5 response contains the producer's next epoch. Before v2, all three
+APIs report PRODUCER_FENCED as INVALID_PRODUCER_EPOCH.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _EPOCH_FOR_EACH_SINCE = 5
 
 
 def known_error(context: RequestContext, error: KafkaError) -> int:
-    """The code of `error` as the client of this version knows it."""
+    """Return the code of `error`, or an older equivalent if the request's version needs one."""
     if error.code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
         return int(ErrorCode.INVALID_PRODUCER_EPOCH)
     return int(error.code)
@@ -59,7 +59,7 @@ def known_error(context: RequestContext, error: KafkaError) -> int:
 def refuse_partitions(
     context: RequestContext, request: AddPartitionsToTxnRequest, error: KafkaError
 ) -> AddPartitionsToTxnResponse:
-    """The error at every partition, and that of all since v4."""
+    """Build a response that reports `error` at the top level, or for every partition before v4."""
     code = known_error(context, error)
     if context.version >= _BATCHED_SINCE:
         return AddPartitionsToTxnResponse(error_code=code)
@@ -92,7 +92,10 @@ def _results(
     checks=[Right.CLUSTER_ACTION, Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC],
 )
 def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRequest) -> None:
-    """Each transaction by itself; with one refused partition none of its others is added."""
+    """Add partitions to each transaction of the request, or verify that they were added.
+
+    If one partition of a transaction is rejected, none of that transaction's partitions is added.
+    """
     if context.version >= _BATCHED_SINCE:
         context.caller.require(Right.CLUSTER_ACTION)
         transactions = request.transactions
@@ -136,7 +139,11 @@ def _answer(
 def _refused_partitions(
     context: RequestContext, transaction: AddPartitionsToTxnTransaction
 ) -> dict[tuple[str, int], ErrorCode]:
-    """The denied and the unknown. A broker has checked its producers' rights itself."""
+    """Return an error code for each unauthorized or unknown partition.
+
+    Since v4 the sender is a broker that has already authorized the producer, so topic permissions
+    are not checked.
+    """
     image = context.services.image
     is_judged = context.version < _BATCHED_SINCE
     refused = {}
@@ -192,7 +199,6 @@ def _add(
 def refuse_offsets(
     context: RequestContext, request: AddOffsetsToTxnRequest, error: KafkaError
 ) -> AddOffsetsToTxnResponse:
-    """The error, as this version knows it."""
     return AddOffsetsToTxnResponse(error_code=known_error(context, error))
 
 
@@ -202,7 +208,7 @@ def refuse_offsets(
     needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
 )
 def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest) -> None:
-    """The partition that has the group's offsets becomes part of the transaction."""
+    """Add the group's partition of `__consumer_offsets` to the transaction."""
     services = context.services
     index = services.groups.partition_for(request.group_id)
     if index is None:
@@ -225,13 +231,16 @@ def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest)
 def refuse_end(
     context: RequestContext, request: EndTxnRequest, error: KafkaError
 ) -> EndTxnResponse:
-    """The error, as this version knows it."""
     return EndTxnResponse(error_code=known_error(context, error))
 
 
 @handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Right.WRITE_TRANSACTIONAL_ID])
 def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
-    """Answered when the end is committed; the markers follow."""
+    """Commit or abort a transaction.
+
+    The coordinator responds once the decision is committed to its log and writes the markers
+    afterwards.
+    """
     client_version = 2 if context.version >= _EPOCH_FOR_EACH_SINCE else 1
     pending = PendingResponse(context, request, refuse_end)
     context.services.transactions.write(

@@ -1,8 +1,8 @@
-"""WriteTxnMarkers (27, v1-2): transactions end in the partitions that this broker leads.
+"""Handler of WriteTxnMarkers (key 27, v1-2), which writes commit and abort markers to partitions.
 
-From the coordinators of transactions, and from an operator who ends one that nobody else will.
-v2: with transaction version 2 the epoch must be greater than that of the records (KIP-1228). Every
-accepted marker is appended, a repeated one, too.
+Transaction coordinators send this request, and so do operators who abort a hanging transaction.
+Since v2, a marker with transaction version 2 must have a higher epoch than the transaction's
+records (KIP-1228). Every valid marker is appended, even if it is a duplicate.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _Results = list[tuple["Partition", WritableTxnMarkerPartitionResult]]
 def refuse_markers(
     context: RequestContext, request: WriteTxnMarkersRequest, error: KafkaError
 ) -> WriteTxnMarkersResponse:
-    """The error at every partition."""
+    """Build a response that reports `error` for every partition."""
     return WriteTxnMarkersResponse(
         markers=[
             WritableTxnMarkerResult(
@@ -69,7 +69,11 @@ def refuse_markers(
 def write_txn_markers(
     context: RequestContext, request: WriteTxnMarkersRequest
 ) -> WriteTxnMarkersResponse | None:
-    """Append every marker; answered when all are replicated. Raises KafkaError 31."""
+    """Append the markers and respond when all of them are replicated.
+
+    Raises CLUSTER_AUTHORIZATION_FAILED unless the client has ALTER or CLUSTER_ACTION on the
+    cluster.
+    """
     if not context.caller.may(Right.ALTER_CLUSTER):
         context.caller.require(Right.CLUSTER_ACTION)
     required_offsets: dict[Partition, int] = {}

@@ -1,5 +1,6 @@
-"""Share groups (KIP-932) between the leaders of partitions and the share coordinators.
+"""The partition leader's side of share groups (KIP-932), and the client of share coordinators.
 
-`persister` is a broker's way to the coordinators. `partition_manager` owns the share sessions and
-a `led_partition` for each share partition in use; `delayed_share_fetch` waits for their records.
+`persister` sends requests to the share coordinators. `partition_manager` owns the share sessions
+and one `led_partition` for each share partition in use. `delayed_share_fetch` waits for records,
+and `group_states` creates and deletes share state for the group coordinator.
 """

@@ -1,7 +1,8 @@
-"""A share fetch from its first try until it has records, or its time is up.
+"""A share fetch that waits until records are available or its maximum wait time has passed.
 
-It acquires only what it answers with at once: below `min_bytes` it merely measures, and for a
-client that has hung up it takes nothing.
+The fetch acquires records only when it can respond with them immediately. While less than
+`min_bytes` is available it only measures the data, and it acquires nothing for a client that has
+disconnected.
 """
 
 from __future__ import annotations
@@ -27,11 +28,14 @@ if TYPE_CHECKING:
     from minikafka.server.settings.group_configs import DeliveryConfig
 
 _MAX_UNKNOWN_PARTITIONS: Final = 1000
-"""A session that names more ends with their errors: it would have to remember them all."""
+"""A session with more unknown partitions than this is closed, to limit its memory use."""
 
 
 class AcquiredRecords(NamedTuple):
-    """Whole batches, and the offsets in them that are the member's; the receiver releases them."""
+    """Whole record batches, and the offset ranges in them that the member has acquired.
+
+    The receiver must release the file region.
+    """
 
     records: FileRegion
     ranges: list[Acquired]
@@ -42,7 +46,7 @@ ShareFetchResults = dict[TopicIdPartition, AcquiredRecords | KafkaError]
 
 @dataclass(slots=True)
 class ShareFetchParams:
-    """What a share fetch says besides its partitions, and who sends it."""
+    """The limits of a share fetch and the client that sent it."""
 
     demand: Demand
     min_bytes: int
@@ -52,8 +56,10 @@ class ShareFetchParams:
 
 
 class DelayedShareFetch:
-    """One fetch of a session. `complete` is called once, with the partitions that have records or
-    an error, or with the error of the whole request.
+    """One ShareFetch request of a share session.
+
+    `complete` is called once, either with the partitions that have records or an error, or with an
+    error for the whole request.
     """
 
     __slots__ = ("_complete", "_manager", "_params", "_results", "_session")
@@ -72,9 +78,9 @@ class DelayedShareFetch:
         self._results: ShareFetchResults = {}
 
     def start(self, wait_ms: int) -> None:
-        """Acquire and complete, or else wait so long."""
+        """Complete the fetch now if possible, and otherwise wait for at most `wait_ms`."""
         session, params, parts = self._session, self._params, self._manager.parts
-        if session.waiting is not None:  # on another connection, which its client has given up
+        if session.waiting is not None:  # The client has abandoned that earlier fetch.
             session.waiting.give_up()
         session.look_at_all_if_due(int(parts.loop.time() * 1000))
         self._resolve()
@@ -90,22 +96,22 @@ class DelayedShareFetch:
             params.exchange.when_closed(self._leave)
 
     def try_complete(self) -> None:
-        """A partition has changed: complete if there is enough by now."""
+        """Complete the fetch if enough data is available. Called when a partition changes."""
         if self._try():
             self.give_up()
 
     def expire(self) -> None:
-        """The time is up: complete with what there is."""
+        """Complete the fetch with whatever records are available, because its wait time is over."""
         self._acquire(self._config())
         self.give_up()
 
     def give_up(self) -> None:
-        """Complete without acquiring any more."""
+        """Complete the fetch without acquiring more records."""
         self._leave()
         self._complete(self._results)
 
     def fail(self, error: KafkaError) -> None:
-        """Trying again has failed: a fault of ours."""
+        """Complete the fetch with an error after an internal failure in `try_complete`."""
         self._leave()
         for result in self._results.values():
             if isinstance(result, AcquiredRecords):
@@ -121,7 +127,7 @@ class DelayedShareFetch:
         return self._manager.parts.configs.delivery(self._session.group_id)
 
     def _resolve(self) -> None:
-        """Look up the partitions that are new, or were not served the last time."""
+        """Look up the session's partitions that are new or that failed in the previous fetch."""
         session, unknown_count = self._session, 0
         for place in list(session.candidates):
             led = session.partitions[place]
@@ -135,7 +141,10 @@ class DelayedShareFetch:
             self._manager.close_session(session)
 
     def _try(self) -> bool:
-        """Acquire if there is enough; whether to answer. Unknown partitions wait, too."""
+        """Acquire records if enough are available, and return whether to respond now.
+
+        An unknown partition alone does not end the wait, unless all partitions have a result.
+        """
         config, results = self._config(), self._results
         if self._params.min_bytes <= 1 or self._has_min_bytes(config):
             self._acquire(config)
@@ -177,7 +186,7 @@ class DelayedShareFetch:
     def _read(
         self, place: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
     ) -> FileRegion | None:
-        """The batches from a partition's next available record on, if there is one."""
+        """Read batches starting at a partition's next available record, or return None."""
         led: LedSharePartition | None = self._session.partitions.get(place)
         if led is None or place in self._results:
             return None
@@ -209,7 +218,7 @@ class DelayedShareFetch:
     def _acquire_in(
         self, place: TopicIdPartition, region: FileRegion, demand: Demand, config: DeliveryConfig
     ) -> list[Acquired]:
-        """Acquire among the batches of `region`, and narrow it to those that are needed."""
+        """Acquire records from `region` and shrink it to the batches that contain them."""
         led: LedSharePartition = self._session.partitions[place]
         assert led.state is not None, "it has been read"
         now_ms = self._manager.parts.age_clock.now_ms()
@@ -217,7 +226,7 @@ class DelayedShareFetch:
             batches = LogBatches(region, led.replica.log if config.read_committed else None)
             ranges = led.state.acquire(demand, batches, config, now_ms)
         except (KafkaError, OSError) as error:
-            led.acquired(self._session, True, config)  # perhaps, before it failed
+            led.acquired(self._session, True, config)  # Some records may have been acquired.
             self._failed(place, led, error)
             return []
         if ranges:

@@ -1,7 +1,8 @@
-"""Makes and deletes the states of share groups, on behalf of their group coordinator.
+"""Creates and deletes the state of share partitions on behalf of the group coordinator.
 
-A change is announced in `__consumer_offsets`, carried out by the `Persister`, and confirmed; see
-`coordinators/group/share/partition_states.py`. The changes of one group take turns (ADR 38).
+Each change is first announced in `__consumer_offsets`, then applied through the `Persister`, and
+finally confirmed. See `coordinators/group/share/partition_states.py`. Changes to the same group run
+one at a time (ADR 38).
 """
 
 from __future__ import annotations
@@ -39,9 +40,10 @@ _PAUSE_AFTER_FAILURE_S: Final = 1.0
 
 
 class GroupStates:
-    """Owns the turns of the groups whose states are being changed.
+    """Initializes, alters and deletes share state, holding one lock per group.
 
-    Its coroutines raise the KafkaError of the group coordinator: 14, 15, 16, 68, 69.
+    The coroutines raise the group coordinator's errors: COORDINATOR_LOAD_IN_PROGRESS,
+    COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, NON_EMPTY_GROUP and GROUP_ID_NOT_FOUND.
     """
 
     def __init__(
@@ -60,12 +62,15 @@ class GroupStates:
 
     @property
     def is_busy(self) -> bool:
-        """Whether a change is under way."""
+        """Whether a change to any group's share state is in progress."""
         return bool(self._initializing) or any(turn.locked() for turn in self._turns.values())
 
     def initialize_soon(self, group_id: str) -> None:
-        """Make the states that a group waits for. Each heartbeat asks for it until they are there,
-        and so repeats what has failed, or what an earlier coordinator has left undone."""
+        """Start initializing the share partitions that the group is waiting for.
+
+        Every heartbeat calls this method until the partitions are initialized. That retries failed
+        attempts and finishes the work of a previous coordinator.
+        """
         if group_id not in self._initializing:
             self._initializing.add(group_id)
             self._scope.spawn(self._initialize(group_id), "initialize a share group")
@@ -79,7 +84,8 @@ class GroupStates:
                 )
                 offsets = _by_key(group_id, awaited.start_offsets)
                 failures = await self._make_missing(awaited.state_epoch, offsets)
-                # All of a topic or none: else the rest would count as added to it later.
+                # Confirm all of a topic's partitions or none. Otherwise the remaining partitions
+                # would be treated as if they had been added to the topic later.
                 failed = {key.topic_id for key in failures}
                 await self._confirm(
                     group_id, [key for key in offsets if key.topic_id not in failed]
@@ -92,18 +98,18 @@ class GroupStates:
             self._initializing.discard(group_id)
 
     async def initialized(self, group_id: str) -> Mapping[UUID, frozenset[int]]:
-        """The partitions that have a state, by topic id; none if it is no share group."""
+        """Return the initialized partitions by topic id, or none for other group types."""
         group = await self._decide(group_id, lambda state, _: state.find(ShareGroup, group_id))
         return {} if group is None else group.partitions.initialized
 
     async def summaries(self, keys: Iterable[SharePartitionKey]) -> dict[SharePartitionKey, Any]:
-        """What ReadShareGroupStateSummary says of each."""
+        """Return the ReadShareGroupStateSummary result for each share partition."""
         return await _results({key: partial(self._persister.read_summary, key) for key in keys})
 
     async def alter(
         self, group_id: str, start_offsets: Mapping[UUID, Mapping[int, int]]
     ) -> Failures:
-        """Have an empty group begin anew in these partitions, at these offsets."""
+        """Reset an empty group to the given start offsets and return the partitions that failed."""
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
         by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
@@ -114,7 +120,8 @@ class GroupStates:
                     state, group_id, names, decision, by_config=by_config
                 ),
             )
-            # The topics' other partitions get a state too: they are not ones that are added later.
+            # Initialize the topics' other partitions too, so that they are not mistaken for
+            # partitions that were added later.
             others = {
                 key: offset
                 for key, offset in _by_key(group_id, awaited.start_offsets).items()
@@ -128,7 +135,10 @@ class GroupStates:
     async def delete_topics(
         self, group_id: str, topic_ids: Collection[UUID]
     ) -> dict[UUID, KafkaError | None]:
-        """Delete an empty group's states of these topics; the outcome for those that had any."""
+        """Delete an empty group's state for the topics.
+
+        Return an error or None for each topic that had state.
+        """
         async with self._turn(group_id):
             outcomes = await self._delete(group_id, topic_ids)
             if done := {topic_id for topic_id, error in outcomes.items() if error is None}:
@@ -141,7 +151,7 @@ class GroupStates:
         return outcomes
 
     async def delete_group(self, group_id: str) -> None:
-        """Delete an empty group, after its states; it stays if one of those does."""
+        """Delete an empty group's share state and then the group, which is kept on failure."""
         async with self._turn(group_id):
             _raise_first(await self._delete(group_id, None))
             await self._decide(
@@ -152,8 +162,11 @@ class GroupStates:
         return self._turns.setdefault(group_id, asyncio.Lock())
 
     async def _make_missing(self, epoch: int, offsets: Mapping[SharePartitionKey, int]) -> Failures:
-        """A state that is there stays: it was made by an attempt whose end was not written down,
-        perhaps with an operator's offset, and to make it anew could skip records."""
+        """Initialize only those share partitions that have no state yet.
+
+        Existing state comes from an earlier attempt that was never confirmed, possibly with an
+        offset that an operator chose. Initializing it again could skip records.
+        """
         summaries = await self.summaries(offsets)
         failures = _failures(summaries)
         missing = {
@@ -198,11 +211,11 @@ class GroupStates:
         ]
         results = await _results({key: partial(self._persister.delete, key) for key in keys})
         errors = {key.topic_id: error for key, error in _failures(results).items()}
-        # The states of a topic that is gone meanwhile go by themselves.
+        # The share coordinator removes the state of deleted topics automatically.
         return {each: errors.get(each) if each in topics else None for each in going}
 
     async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
-        """What `operation` returns, once its records are committed."""
+        """Run `operation` on the group coordinator and return its result once committed."""
         outcome = _Outcome()
 
         def decide(shard: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
@@ -214,7 +227,7 @@ class GroupStates:
 
 
 class _Outcome:
-    """A waiter that can be awaited, and answered when nobody waits any more."""
+    """An awaitable `Waiter` that can safely be answered after the awaiting task is cancelled."""
 
     def __init__(self) -> None:
         self._answers: asyncio.Queue[Any] = asyncio.Queue()
@@ -230,7 +243,7 @@ class _Outcome:
 async def _results(
     calls: Mapping[SharePartitionKey, Callable[[Callable[[Any], None]], None]],
 ) -> dict[SharePartitionKey, Any]:
-    """Make calls of the persister, all at once."""
+    """Run persister calls concurrently and return their results by key."""
     outcomes = {key: _Outcome() for key in calls}
     for key, call in calls.items():
         call(outcomes[key].answer)

@@ -1,7 +1,8 @@
-"""The host of one share partition at its leader: loads it, stores its changes, ends its locks.
+"""Runs one share partition on its leader: loads its state, stores changes and expires locks.
 
-It has one request at a time with the share coordinator. So writes arrive in their order, and what
-changes during one goes into the next. A write that fails is repeated, not taken back (ADR 36).
+Each share partition has at most one request in flight to the share coordinator. Writes therefore
+arrive in order, and changes made during one write go into the next. A failed write is retried
+instead of rolled back (ADR 36).
 """
 
 from __future__ import annotations
@@ -53,9 +54,9 @@ _OUTDATED: Final = (*_FENCED, *_NOT_INITIALIZED)
 
 
 class LeaderParts(NamedTuple):
-    """What of a broker its share partitions work with; `led` has those that are open.
+    """The broker components that share partitions use. `led` holds the open share partitions.
 
-    Locks go by the `age_clock`, which the test kit moves.
+    Acquisition locks are timed by `age_clock`, which the test kit can advance.
     """
 
     replicas: ReplicaManager
@@ -69,14 +70,16 @@ class LeaderParts(NamedTuple):
 
 
 class LedSharePartition:
-    """Owns `state`, None until it is loaded. `watchers` are the sessions that name it.
+    """A share partition that this broker leads.
 
-    It closes when nobody needs it, or with the `error` that ends its fetches. It `is_busy`
-    while it has something to do with the share coordinator.
+    `state` is None until it is loaded. `watchers` holds the share sessions that include the
+    partition. `is_busy` is true while a request to the share coordinator is in flight or waiting
+    for a retry. The partition closes when it is no longer needed, or with an `error` that fails its
+    fetches.
     """
 
     waiting: Final = None
-    """To the purgatory it is a watcher of its replica, which wakes its own watchers."""
+    """Always None. The purgatory expects this attribute on every watcher of a replica."""
 
     def __init__(self, key: SharePartitionKey, replica: Partition, parts: LeaderParts) -> None:
         self.key = key
@@ -98,12 +101,16 @@ class LedSharePartition:
     # -- sessions ---------------------------------------------------------------------------------
 
     def watch(self, session: ShareSession, place: TopicIdPartition) -> None:
-        """A session names it; perhaps the first since the group's offsets were altered."""
+        """Register a session that includes this partition.
+
+        The state is verified again, because the group's offsets may have been altered since it was
+        last used.
+        """
         self.watchers[session] = place
         self._must_verify = self.state is not None
 
     def unwatch(self, session: ShareSession, *, release: bool) -> None:
-        """A session names it no more; with `release` its member's records are free."""
+        """Remove the session. With `release`, also release the records that its member holds."""
         del self.watchers[session]
         if release and self.state is not None:
             self.state.release_member(session.member_id, self._config())
@@ -111,16 +118,17 @@ class LedSharePartition:
         self._proceed()
 
     def changed(self, _: None) -> None:
-        """The replica has new records, another start or another role."""
+        """Handle new records, a new log start offset or a leadership change on the replica."""
         if self.replica.is_leader:
             self._wake()
         else:
             self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def prepare(self) -> SharePartition | None:
-        """The state, if records may be acquired now; else its watchers are woken when they may.
+        """Return the state if records can be acquired now, and None otherwise.
 
-        Raises its `error`.
+        After a result of None, the sessions are woken when the state is ready. Raises `error` if
+        the partition is closed.
         """
         state = self.state
         if state is None:
@@ -131,7 +139,8 @@ class LedSharePartition:
             if not self.is_busy and self._parts.loop.time() - self._verified_at > _VERIFY_AFTER_S:
                 self._must_verify = True
             if self._seen_leader_epoch != self.replica.leader_epoch:
-                # Another may have led meanwhile, in metadata that came all at once.
+                # Another broker may have led the partition in between, if several metadata changes
+                # arrived together.
                 self._seen_leader_epoch, self._must_verify = self.replica.leader_epoch, True
         self._proceed()
         if self.error is not None:
@@ -142,21 +151,25 @@ class LedSharePartition:
         return None if self._must_verify or self._is_failing else state
 
     def acquired(self, session: ShareSession, has_records: bool, config: DeliveryConfig) -> None:
-        """A fetch has been at the state; without records, it has archived some."""
+        """Update the lock timer and store changes after a fetch has tried to acquire records.
+
+        If `has_records` is false, the fetch only archived records.
+        """
         if has_records:
             self._watch_locks(self._parts.age_clock.now_ms() + config.record_lock_duration_ms)
-            # The purgatory tries the last watcher first.
+            # The purgatory tries the last watcher first, so this gives other sessions priority.
             self.watchers = {session: self.watchers[session]} | self.watchers
         else:
-            self._parts.loop.call_soon(self._wake)  # when that fetch waits
+            self._parts.loop.call_soon(self._wake)  # Wake the fetch once it is parked.
         self._proceed()
 
     def acknowledge(
         self, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnWritten
     ) -> None:
-        """Apply them, and call `done` when all is written, or with the reason why it is not.
+        """Apply acknowledgements and call `done` with None once they are stored, or with an error.
 
-        Raises KafkaError 42, 121, and then does not call it.
+        Raises INVALID_REQUEST or INVALID_RECORD_STATE, without calling `done`, if the
+        acknowledgements are invalid.
         """
         state = self.state
         if state is None:
@@ -181,7 +194,7 @@ class LedSharePartition:
     # -- locks ------------------------------------------------------------------------------------
 
     def _watch_locks(self, ends_ms: int) -> None:
-        """One timer, for the earliest end."""
+        """Make sure that the single lock timer fires no later than `ends_ms`."""
         timer, clock = self._lock_timer, self._parts.age_clock
         if timer is None or ends_ms < timer.due_ms:
             if timer is not None:
@@ -191,7 +204,7 @@ class LedSharePartition:
     def _expire_locks(self) -> None:
         self._lock_timer = None
         if (state := self.state) is not None:
-            # A loop may fire a timer up to a millisecond early.
+            # The event loop may fire a timer up to a millisecond early.
             for each in state.expire_locks(self._config(), self._parts.age_clock.now_ms() + 1):
                 logger.info(_LOCK_ENDED, *self._names, *_described(each))
             if held := state.held():
@@ -200,14 +213,18 @@ class LedSharePartition:
             self._proceed()
 
     def _store_releases(self) -> None:
-        """Their member may be long gone, and its group made anew with a lower state epoch."""
+        """Require the state to be verified before released records are written.
+
+        The member may have left long ago, and the group may have been recreated with a lower state
+        epoch since.
+        """
         if self.state is not None and not self.state.is_written:
             self._must_verify = True
 
     # -- the share coordinator --------------------------------------------------------------------
 
     def _proceed(self) -> None:
-        """Send the request that is due; without any, close if nobody needs it."""
+        """Send the next request to the share coordinator, or close the partition if unused."""
         while self.state is not None and self.state.given_up:
             logger.warning(_GIVEN_UP, *self._names, *_described(self.state.given_up.pop(0)))
         if self.is_busy or self.error is not None:
@@ -244,11 +261,14 @@ class LedSharePartition:
         )
 
     def _answered(self, take: Callable[..., None], *arguments: Any) -> None:
-        """Call `take` with `arguments`, whose last is the result, unless that is an error."""
+        """Handle a response from the share coordinator, whose result is the last of `arguments`.
+
+        On success, call `take` with `arguments`. On an error, retry, unload or close.
+        """
         if self.error is not None:
             return
         code = arguments[-1].error_code
-        # To close would forget locks, and changes that are not stored.
+        # Retry, because closing would lose the locks and the changes that are not stored yet.
         if code in COORDINATOR_AWAY or (code and self.state is not None and code not in _OUTDATED):
             if not self._is_failing:
                 text = "share group %s waits for the share coordinator of %s: %s"
@@ -291,8 +311,11 @@ class LedSharePartition:
         self._wake()
 
     def _start_by_setting(self) -> int:
-        """By `share.auto.offset.reset`. It is written before any record goes out, for a later
-        leader would find another end."""
+        """Return the start offset that `share.auto.offset.reset` selects.
+
+        The offset is stored before any record is delivered, because a later leader would compute a
+        different one.
+        """
         reset, log = self._config().auto_offset_reset, self.replica.log
         if reset == "earliest":
             return log.log_start_offset
@@ -305,12 +328,16 @@ class LedSharePartition:
         return end_offset if found is None else found.offset
 
     def _verified(self, state: SharePartition, summary: Any) -> None:
-        """Nobody tells a leader that a group's offsets were altered or deleted: it has to look."""
+        """Unload the state if the coordinator's summary shows that it is out of date.
+
+        The leader has to poll, because it is not notified when a group's offsets are altered or
+        deleted.
+        """
         self._must_verify = False
         if (
             summary.state_epoch != self._state_epoch
             or summary.leader_epoch > self._leader_epoch
-            # A write without an answer may have been stored.
+            # A write that got no response may still have been stored.
             or not state.written_start_offset
             <= summary.start_offset
             <= state.in_flight.start_offset
@@ -346,10 +373,10 @@ class LedSharePartition:
     def _names(self) -> tuple[str, str]:
         return self.key.group_id, self.replica.name
 
-    # -- the end ----------------------------------------------------------------------------------
+    # -- unloading and closing --------------------------------------------------------------------
 
     def _unload(self, error: KafkaError | None = None) -> None:
-        """What is known here is out of date: the next fetch has it read anew."""
+        """Discard the outdated state, so that the next fetch reloads it."""
         self.state, self._must_verify = None, False
         if self._lock_timer is not None:
             self._lock_timer.cancel()
@@ -357,23 +384,23 @@ class LedSharePartition:
         self._wake()
         if self._unwritten:
             told, self._unwritten = self._unwritten, []
-            for done in told:  # Later: they go on to fetch, and the metadata may be half applied.
+            for done in told:  # Deferred: the metadata may be only partly applied.
                 self._parts.loop.call_soon(
                     done, error or KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 )
 
     def close(self, error: KafkaError) -> None:
-        """End its fetches with `error`, and forget all that is not stored."""
+        """Fail the partition's fetches with `error` and discard changes that are not stored."""
         if self.error is None:
             self.error = error
             del self._parts.led[self.key]
-            # Later: the purgatory may be going through them.
+            # This is deferred, because the purgatory may be iterating over the watchers.
             self._parts.loop.call_soon(self.replica.watchers.pop, self, None)
             self._unload(error)
 
 
 def _described(records: RecordRange) -> tuple[str, int]:
-    """Their offsets and delivery count, for the log."""
+    """Return the offsets as text, and the delivery count, for a log message."""
     first, last, delivery = records
     offsets = f"offset {first}" if first == last else f"offsets {first} to {last}"
     return offsets, delivery.delivery_count

@@ -1,4 +1,4 @@
-"""The parts of a broker that serve share groups; imported when the first is asked for."""
+"""Assembles the broker components that serve share groups. The module is imported on first use."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class ShareManagers:
-    """Owns the `persister`, and the share sessions and share `partitions` of the leader."""
+    """Holds the broker's `persister` and the manager of its share sessions and `partitions`."""
 
     def __init__(
         self,

@@ -1,6 +1,6 @@
-"""The share sessions of a broker, and the share partitions that they use (SharePartitionManager).
+"""Manages a broker's share sessions and the share partitions that they use.
 
-It never asks who is a member of a group: whoever may read the group may fetch in its name.
+Group membership is not checked: any client with READ permission on a group may fetch for it.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
 
 class SharePartitionManager:
-    """Owns `sessions`, and the share partitions that are `led` here and in use.
+    """Owns the share `sessions` and, in `led`, the share partitions that are in use on this broker.
 
-    To inspect one: `led[key].state.in_flight.ranges` has every record in flight.
+    For debugging, `led[key].state.in_flight.ranges` lists a partition's in-flight records.
     """
 
     def __init__(self, parts: LeaderParts, image: MetadataImage, max_sessions: int) -> None:
@@ -43,9 +43,10 @@ class SharePartitionManager:
     def open_session(
         self, group_id: str, member_id: str, connection: ClientConnection
     ) -> ShareSession:
-        """A new session; what the member has acquired in the one before stays its own.
+        """Open a share session, replacing the member's previous session if it has one.
 
-        Raises KafkaError 133.
+        The member keeps the records that it has acquired. Raises SHARE_SESSION_LIMIT_REACHED if the
+        session cache is full.
         """
         session = ShareSession(group_id, member_id, connection)
         replaced = self.sessions.add(session)
@@ -58,7 +59,7 @@ class SharePartitionManager:
         return session
 
     def close_session(self, session: ShareSession) -> None:
-        """End it, and release what its member holds in its partitions."""
+        """Close a session and release the records that its member holds in its partitions."""
         if not session.is_closed:
             self.sessions.remove(session)
             self._end(session, release=True)
@@ -79,15 +80,16 @@ class SharePartitionManager:
     def forget(
         self, session: ShareSession, place: TopicIdPartition, *, release: bool = False
     ) -> None:
-        """Take a partition out of a session."""
+        """Remove a partition from a session."""
         led = session.remove(place)
         if led is not None:
             led.unwatch(session, release=release)
 
     def resolve(self, session: ShareSession, place: TopicIdPartition, caller: Caller) -> None:
-        """Give a partition of a session its share partition, and have that loaded.
+        """Attach the share partition to a session's partition entry and start loading its state.
 
-        Raises KafkaError 3, 6, 29, 56, 100.
+        Raises UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION,
+        NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
         """
         replica = self._leader(place, caller)
         key = SharePartitionKey(session.group_id, *place)
@@ -105,7 +107,10 @@ class SharePartitionManager:
         may_renew: bool,
         done: OnWritten,
     ) -> None:
-        """Apply what a member says of one partition; `done` hears when it is stored, or why not."""
+        """Apply a member's acknowledgements for one partition.
+
+        `done` is called with None when they are stored, or with the error.
+        """
         try:
             self._leader(place, caller)
             validate(batches, may_renew=may_renew)

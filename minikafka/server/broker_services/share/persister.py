@@ -1,7 +1,8 @@
-"""A broker's way to the share coordinators, be they its own, another node's or Apache Kafka's.
+"""The client that a broker uses to send requests to share coordinators.
 
-It finds the coordinator in the metadata, has `__share_group_state` created if need be, sends what
-one group wants of one broker in one request, and asks again while the coordinator is on the move.
+A coordinator may be on this broker, another minikafka broker or an Apache Kafka broker. The
+persister finds the coordinator in the metadata and creates `__share_group_state` if necessary. It
+batches calls by broker and group, and retries while a coordinator is moving.
 """
 
 from __future__ import annotations
@@ -55,8 +56,10 @@ class _Call:
 
 
 class Persister:
-    """Each method calls `done` exactly once, perhaps before it returns, with the result of that
-    partition. Its error code is one of `COORDINATOR_AWAY` if none has answered for ten seconds.
+    """Reads and writes the state of share partitions on their coordinators.
+
+    Each method calls `done` exactly once with the partition's result, possibly before it returns.
+    If no coordinator is available for ten seconds, the result has an error from `COORDINATOR_AWAY`.
     """
 
     def __init__(
@@ -87,7 +90,10 @@ class Persister:
         start_offset: int,
         done: Callable[[initialize.PartitionResult], None],
     ) -> None:
-        """Begin a state anew; at -1, `share.auto.offset.reset` will say where."""
+        """Create or reset a share partition's state.
+
+        A `start_offset` of -1 leaves the choice to `share.auto.offset.reset`.
+        """
         data = initialize.PartitionData(
             partition=key.partition, state_epoch=state_epoch, start_offset=start_offset
         )
@@ -99,7 +105,7 @@ class Persister:
         leader_epoch: int,
         done: Callable[[read.PartitionResult], None],
     ) -> None:
-        """Read a state as the leader of this epoch, which fences those before."""
+        """Read a share partition's state and fence leaders with a lower leader epoch."""
         data = read.PartitionData(partition=key.partition, leader_epoch=leader_epoch)
         self._call(ApiKey.READ_SHARE_GROUP_STATE, key, data, done)
 
@@ -109,20 +115,20 @@ class Persister:
         data: write.PartitionData,
         done: Callable[[write.PartitionResult], None],
     ) -> None:
-        """Have a leader's changes merged into a state."""
+        """Merge a leader's changes into a share partition's stored state."""
         self._call(ApiKey.WRITE_SHARE_GROUP_STATE, key, data, done)
 
     def read_summary(
         self, key: SharePartitionKey, done: Callable[[summary.PartitionResult], None]
     ) -> None:
-        """Read the epochs, the start offset and the count of finished records."""
+        """Read a share partition's epochs, start offset and count of completed deliveries."""
         data = summary.PartitionData(partition=key.partition)
         self._call(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, key, data, done)
 
     def delete(
         self, key: SharePartitionKey, done: Callable[[delete.PartitionResult], None]
     ) -> None:
-        """Remove a state."""
+        """Delete a share partition's state."""
         data = delete.PartitionData(partition=key.partition)
         self._call(ApiKey.DELETE_SHARE_GROUP_STATE, key, data, done)
 
@@ -132,7 +138,7 @@ class Persister:
         self._send(_Call(api_key, key, data, done, self._loop.time() + _RETRY_FOR_S))
 
     def _send(self, call: _Call) -> None:
-        if not self._coordinators.is_open:  # The broker stops.
+        if not self._coordinators.is_open:  # The broker is shutting down.
             self._take_result(call, None)
             return
         topic = self._coordinators.topic
@@ -155,7 +161,7 @@ class Persister:
             self._take_result(call, results.get((call.key.topic_id, call.key.partition)))
 
     def _take_result(self, call: _Call, result: Any) -> None:
-        """`result` is None if no coordinator has answered."""
+        """Complete or retry a call. `result` is None if no coordinator responded."""
         if result is None:
             error = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             result = STATE_APIS[call.api_key].failed(call.key.partition, error)

@@ -1,4 +1,4 @@
-"""The five APIs of the share coordinator have one shape: a group, its topics, their partitions."""
+"""The message classes of the five share coordinator APIs, which all have the same structure."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class StateApi(NamedTuple):
-    """The classes of one API's request and its topics; of its response, topics and partitions."""
+    """The classes of one API's request and response and of their nested topics and partitions."""
 
     request: Callable[..., Message]
     topic: Callable[..., Any]
@@ -29,12 +29,12 @@ class StateApi(NamedTuple):
     result: Callable[..., Any]
 
     def failed(self, partition: int, error: KafkaError) -> Any:
-        """The result of a partition that is refused."""
+        """Build the error result for one partition."""
         code = int(error.code)
         return self.result(partition=partition, error_code=code, error_message=error.message)
 
     def response_to(self, request: Any, results: Iterable[Any]) -> Message:
-        """The response, of one result for each partition of `request` in its order."""
+        """Build the response from one result per partition of `request`, in request order."""
         rest = iter(results)
         return self.response(
             results=[

@@ -1,1 +1,1 @@
-"""What brokers ask each other for transactions: verifications, and the writing of markers."""
+"""Senders of the inter-broker transaction requests: partition verification and markers."""

@@ -1,9 +1,10 @@
-"""A leader's questions to the coordinators of transactions (KIP-890).
+"""Lets a partition leader verify transactions with their coordinators (KIP-890).
 
-Implements `replication.transaction_verifier`: one AddPartitionsToTxn for all that wait for one
-coordinator's broker, in this process or in another. Clients before Produce 12 have added their
-partitions; for newer ones the leader adds them, and waits a moment for the transaction before,
-whose markers may still be on their way.
+This module implements `replication.transaction_verifier`. It sends all pending verifications for
+one broker in one AddPartitionsToTxn request. Clients that use Produce before v12 add partitions to
+the transaction themselves, so the leader only verifies them. For newer clients the leader adds the
+partitions, and retries briefly while the markers of the previous transaction are still being
+written.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ _RETRIABLE = frozenset(
 
 
 class _Question:
-    """One transaction's partitions, and who wants to know."""
+    """A pending verification of one transaction's partitions, with its callback."""
 
     __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
 
@@ -66,7 +67,7 @@ class _Question:
         self.give_up_at = give_up_at
 
     def answer(self, codes: dict[TopicPartition, int]) -> None:
-        """Tell the partitions that may not be written to; 0 is no error."""
+        """Pass the partitions that have a nonzero error code to the callback."""
         operation = self.operation
         self.on_verified(
             {
@@ -77,12 +78,12 @@ class _Question:
         )
 
     def fail(self, code: ErrorCode) -> None:
-        """The same error for all."""
+        """Report the same error for all partitions."""
         self.answer(dict.fromkeys(self.partitions, int(code)))
 
 
 class AddPartitionsToTxnManager:
-    """Asks; whoever wants to know is told once."""
+    """Sends verifications to transaction coordinators and calls each callback exactly once."""
 
     def __init__(
         self,
@@ -107,7 +108,10 @@ class AddPartitionsToTxnManager:
         operation: TransactionSupportedOperation,
         on_verified: OnVerified,
     ) -> None:
-        """See `replication.transaction_verifier`."""
+        """Add partitions to a transaction, or verify that they are part of it.
+
+        See `replication.transaction_verifier` for the contract.
+        """
         settings = self._settings
         adds = operation is TransactionSupportedOperation.ADD_PARTITION
         if not adds and not self._is_verification_enabled():
@@ -125,7 +129,7 @@ class AddPartitionsToTxnManager:
         )
 
     def _is_verification_enabled(self) -> bool:
-        """By the setting, which may change while the broker runs."""
+        """Return the current value of the dynamic setting that enables verification."""
         key = "transaction.partition.verification.enable"
         return bool(self._settings.value(key, self._broker.image))
 
@@ -137,7 +141,7 @@ class AddPartitionsToTxnManager:
         self._requests.add(broker_id, question)
 
     def _coordinator(self, transactional_id: str) -> int | None:
-        """The broker that coordinates this id, by the metadata; None while there is none."""
+        """Return the id of the broker that coordinates the transactional id, or None."""
         index = self._coordinators.partition_for(transactional_id)
         if index is None:
             return None
@@ -152,7 +156,7 @@ class AddPartitionsToTxnManager:
                 question.fail(whole)
             return
         results = {}
-        if not isinstance(response, UnsupportedApi):  # an old broker: as before KIP-890
+        if not isinstance(response, UnsupportedApi):  # Brokers before KIP-890 cannot verify.
             results = {each.transactional_id: each for each in response.results_by_transaction}
         for question in asked:
             result = results.get(_transactional_id(question))
@@ -181,7 +185,7 @@ def _error_of_all(response: Any) -> ErrorCode | None:
     if isinstance(response, ChannelError):
         return ErrorCode.NETWORK_EXCEPTION
     if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        return ErrorCode.INVALID_TXN_STATE  # that this broker may not ask is not for clients
+        return ErrorCode.INVALID_TXN_STATE  # Hide the broker's own authorization error.
     return error_code(response.error_code) if response.error_code else None
 
 
@@ -211,7 +215,7 @@ def _transaction(question: _Question) -> AddPartitionsToTxnTransaction:
 
 
 def _for_producer(code: ErrorCode, operation: TransactionSupportedOperation) -> KafkaError:
-    """What a client of this kind understands."""
+    """Convert a coordinator's error into one that the producer's Produce version understands."""
     if code is ErrorCode.PRODUCER_FENCED:
         return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
     knows_abortable = operation is not TransactionSupportedOperation.DEFAULT_ERROR
@@ -221,8 +225,8 @@ def _for_producer(code: ErrorCode, operation: TransactionSupportedOperation) -> 
         return KafkaError(ErrorCode.INVALID_TXN_STATE, "Partition was not added to the transaction")
     adds = operation is TransactionSupportedOperation.ADD_PARTITION
     if code in _RETRIABLE and not (adds and code is ErrorCode.CONCURRENT_TRANSACTIONS):
-        # Clients do not expect a coordinator's errors from a leader. After this one they all try
-        # again, and without a metadata request.
+        # Clients do not expect coordinator errors from a partition leader. All clients retry after
+        # NOT_ENOUGH_REPLICAS, and they do so without refreshing their metadata.
         return KafkaError(
             ErrorCode.NOT_ENOUGH_REPLICAS,
             "Unable to verify the partition has been added to the transaction. Underlying "

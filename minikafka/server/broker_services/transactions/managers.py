@@ -1,4 +1,4 @@
-"""Connects the transaction coordinators of a broker with the leaders of partitions."""
+"""Connects a broker's transaction coordinators with the partition leaders."""
 
 from __future__ import annotations
 
@@ -24,8 +24,7 @@ if TYPE_CHECKING:
 
 
 class TransactionManagers:
-    """Owns the transaction coordinators of a broker, `coordinators`, and the senders of `markers`
-    and of verifications (`verifier`)."""
+    """Holds a broker's transaction `coordinators`, its sender of `markers` and its `verifier`."""
 
     def __init__(
         self,

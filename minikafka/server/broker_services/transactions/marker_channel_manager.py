@@ -1,9 +1,9 @@
-"""The end of a transaction reaches every partition in it (Kafka's TransactionMarkerChannelManager).
+"""Sends commit and abort markers to every partition of a finished transaction.
 
-The coordinator's shard hands out `MarkersToWrite` once the end is committed, and again at each look
-for timeouts until it hears that all are written. They go to the leaders by WriteTxnMarkers, all
-that wait for one broker in one request. A partition without a leader, or whose leader does not take
-its marker, is tried again until it has it; one whose topic is deleted needs none.
+The coordinator shard emits `MarkersToWrite` once the decision to commit or abort is in its log. It
+emits them again at every timeout check until all markers are written. The manager sends one
+WriteTxnMarkers request per broker. It retries partitions that have no leader or whose leader
+rejects the marker, and skips partitions of deleted topics.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _FENCING = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_
 
 
 class _PendingMarkers:
-    """The markers of one transaction, and the partitions that still lack theirs."""
+    """The markers of one transaction, and the partitions that have not received them yet."""
 
     __slots__ = ("coordinator_epoch", "missing", "order")
 
@@ -56,7 +56,7 @@ class _LeadersMarkers(NamedTuple):
 
 
 class TransactionMarkerChannelManager:
-    """The waiter to whom the shards answer with `MarkersToWrite`."""
+    """Receives `MarkersToWrite` from coordinator shards, as a `Waiter`, and sends the markers."""
 
     def __init__(
         self,
@@ -70,15 +70,13 @@ class TransactionMarkerChannelManager:
             channels, _producer_id, _write_txn_markers, self._take_response
         )
         self._pending: dict[MarkersToWrite, _PendingMarkers] = {}
-        # Brokers that have not answered, each told of once.
+        # The brokers that did not respond. Each is logged once per outage.
         self._unreachable: dict[int, None] = {}
 
     # -- from the shards --------------------------------------------------------------------------
 
     def answer(self, order: MarkersToWrite) -> None:
-        """The end of a transaction is committed: have its markers written, unless they are being
-        written.
-        """
+        """Start writing a transaction's markers, unless they are already being written."""
         epoch = self._coordinators.coordinator_epoch(order.transactional_id)
         known = self._pending.get(order)
         if epoch is None or (known is not None and known.coordinator_epoch == epoch):
@@ -87,13 +85,16 @@ class TransactionMarkerChannelManager:
         self._send(pending, order.partitions)
 
     def fail(self, error: KafkaError) -> None:
-        """The end is not committed yet; the shard hands the markers out again."""
+        """Log that the decision is not committed yet. The shard will emit the markers again."""
         logger.info("the end of a transaction waits for its log: %s", error)
 
     # -- to the leaders ---------------------------------------------------------------------------
 
     def _is_due(self, pending: _PendingMarkers) -> bool:
-        """Whether this broker still coordinates the transaction; else its successor sends them."""
+        """Return whether the markers should still be sent by this broker.
+
+        If the coordinator has moved, the markers are dropped and the new coordinator sends them.
+        """
         transactional_id = pending.order.transactional_id
         epoch = self._coordinators.coordinator_epoch(transactional_id)
         if epoch == pending.coordinator_epoch:
@@ -106,14 +107,14 @@ class TransactionMarkerChannelManager:
             del self._pending[pending.order]
 
     def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
-        """Queue the markers of `partitions` with their leaders, and send what can go."""
+        """Queue the markers for `partitions` for their leaders."""
         if not self._is_due(pending):
             return
         by_leader: dict[int, list[TopicPartition]] = {}
         homeless = []
         for partition in sorted(partitions):
             image = self._broker.image.partition(*partition)
-            if image is None:  # its topic is deleted
+            if image is None:  # The topic was deleted.
                 pending.missing.discard(partition)
             elif image.leader < 0:
                 homeless.append(partition)
@@ -156,7 +157,7 @@ class TransactionMarkerChannelManager:
             if code in (ErrorCode.NONE, ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT):
                 pending.missing.discard(partition)
             elif code in _FENCING:
-                # Another coordinator has seen to it, or an operator has: it is theirs now.
+                # A newer coordinator or an operator has taken over this transaction.
                 logger.warning(
                     "%s: the marker for %s-%d is refused: %s",
                     pending.order.transactional_id,
@@ -184,17 +185,17 @@ class TransactionMarkerChannelManager:
             )
 
     def completed(self, pending: _PendingMarkers) -> None:
-        """The transaction is complete."""
+        """Forget a transaction whose completion is committed to the coordinator's log."""
         self._drop(pending)
 
     def not_completed(self, pending: _PendingMarkers, error: KafkaError) -> None:
-        """Nobody has written down yet that it is."""
+        """Schedule a retry after the coordinator failed to record a transaction's completion."""
         logger.info("the end of %s waits: %s", pending.order.transactional_id, error)
         self._retry_later(pending, [])
 
 
 class _Completion:
-    """Waits until the transaction is complete in the coordinator's log."""
+    """A `Waiter` for the record that marks a transaction as complete."""
 
     __slots__ = ("_manager", "_pending")
 
@@ -203,11 +204,9 @@ class _Completion:
         self._pending = pending
 
     def answer(self, response: object) -> None:
-        """It is."""
         self._manager.completed(self._pending)
 
     def fail(self, error: KafkaError) -> None:
-        """It may be, or not."""
         self._manager.not_completed(self._pending, error)
 
 

@@ -1,6 +1,6 @@
-"""Groups and committed offsets.
+"""The group coordinator, which manages groups and their committed offsets.
 
-`coordinator_shard` is the entry point for the runtime, `replay` makes its state from records. A
-group is `classic`, or one of the three `kinds` that stand on `modern`: `consumer`, `share` and
-`streams`. `offsets` are kept alike for all but share groups.
+`coordinator_shard` is the entry point for the runtime, and `replay` builds the state from records.
+A group is either `classic` or one of three kinds built on `modern`: `consumer`, `share` and
+`streams`. `offsets` stores committed offsets for all but share groups.
 """

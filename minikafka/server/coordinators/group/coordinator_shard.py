@@ -1,8 +1,9 @@
-"""The group coordinator of one partition of `__consumer_offsets`.
+"""The group coordinator for one partition of `__consumer_offsets`.
 
-Requests and expired timers fill a `Decision`; `replay` takes records in, when loading and after
-each append. The handlers of modern groups, which load when the first of their kind comes, pass
-`state` to the functions of `consumer`, `share` and `streams` themselves.
+Requests and expired timers add records and responses to a `Decision`. `replay` applies records
+while loading and after each append. The handlers for consumer, share and streams groups bypass the
+shard's methods and pass `state` directly to the `consumer`, `share` and `streams` packages, so that
+their code is imported only on first use.
 """
 
 from __future__ import annotations
@@ -44,7 +45,10 @@ if TYPE_CHECKING:
 
 
 class GroupCoordinatorShard:
-    """Methods raise KafkaError when a request is refused as a whole; then nothing has changed."""
+    """Handles the group and offset requests for one partition of `__consumer_offsets`.
+
+    A method that raises `KafkaError` fails the whole request and leaves the state unchanged.
+    """
 
     __slots__ = ("state",)
 
@@ -56,23 +60,23 @@ class GroupCoordinatorShard:
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Take a committed or just appended record in; `wall_ms` is its timestamp."""
+        """Apply a loaded or newly appended record whose timestamp is `wall_ms`."""
         replay.replay(self.state, record, wall_ms)
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Keep a record of an open transaction back until its marker."""
+        """Hold a record of an open transaction until the transaction's marker arrives."""
         replay.replay_in_transaction(self.state, producer_id, record)
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """The marker of a transaction has come."""
+        """Apply or discard a transaction's pending offsets when its marker arrives."""
         replay.replay_end_transaction(self.state, producer_id, wall_ms, committed=committed)
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """The records of this decision are not in the log."""
+        """Undo the in-memory changes of a decision whose records could not be appended."""
         refusals.take_back(self.state, decision, now)
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """All is loaded: from now on members must show that they live."""
+        """Start the session timers of all members after the shard has been loaded."""
         for group in self.state.groups.values():
             for member in group.members.values():
                 self.state.extend_session(group, member, now.monotonic_ms)
@@ -80,18 +84,18 @@ class GroupCoordinatorShard:
             modern_timers.watch_members(self.state, modern, now.monotonic_ms)
 
     def waiters(self) -> Iterator[Waiter]:
-        """Every parked request."""
+        """Yield the pending JoinGroup and SyncGroup requests of all groups."""
         for group in self.state.groups.values():
             yield from group.waiters()
 
     # -- time -------------------------------------------------------------------------------------
 
     def next_deadline_ms(self) -> int | None:
-        """When `expire_timers` should be called at the latest, in loop time."""
+        """Return the event loop time at which `expire_timers` must next be called, or None."""
         return self.state.timer.next_deadline_ms()
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Do what is due in the next group."""
+        """Handle the earliest expired timer, if there is one."""
         state = self.state
         key = state.timer.pop_expired(now.monotonic_ms)
         if key is None:
@@ -116,21 +120,21 @@ class GroupCoordinatorShard:
             rebalance.expire_pending_syncs(state, group, decision, now)
 
     def expirable(self) -> list[str]:
-        """The ids of all groups."""
+        """Return the ids of all groups, as candidates for offset expiry."""
         return list({**self.state.groups, **self.state.modern_groups})
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
     ) -> None:
-        """Expire offsets; called every `offsets.retention.check.interval.ms`."""
+        """Delete expired offsets. Called every `offsets.retention.check.interval.ms`."""
         expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Modern groups look at their topics again."""
+        """Invalidate cached topic metadata, so that modern groups check their topics again."""
         self.state.topics.forget(names)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Forget what was committed for topics that are gone: others may get their names."""
+        """Delete the offsets of deleted topics, because new topics may reuse their names."""
         offset_commits.remove_topics(self.state, names, decision)
         for group in self.state.modern_groups.values():
             decision.records.extend(group.forget_deleted_topics(self.state.topics))
@@ -145,7 +149,7 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """JoinGroup."""
+        """Handle a JoinGroup request."""
         joining.join(self.state, request, client, waiter, decision, now)
 
     def sync(
@@ -156,13 +160,13 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """SyncGroup."""
+        """Handle a SyncGroup request."""
         syncing.sync(self.state, request, version, waiter, decision, now)
 
     def heartbeat(
         self, request: HeartbeatRequest, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """Heartbeat."""
+        """Handle a Heartbeat request."""
         membership.heartbeat(self.state, request, waiter, decision, now)
 
     def leave(
@@ -173,7 +177,7 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """LeaveGroup."""
+        """Handle a LeaveGroup request."""
         membership.leave(self.state, request, version, waiter, decision, now)
 
     # -- offsets ----------------------------------------------------------------------------------
@@ -186,38 +190,38 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """OffsetCommit, of topics that exist."""
+        """Handle an OffsetCommit request from which unknown topics have been removed."""
         offset_commits.commit(self.state, request, version, waiter, decision, now)
 
     def commit_in_transaction(
         self, request: TxnOffsetCommitRequest, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """TxnOffsetCommit, of topics that exist."""
+        """Handle a TxnOffsetCommit request from which unknown topics have been removed."""
         transactional_commits.commit(self.state, request, waiter, decision, now)
 
     def delete_offsets(
         self, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
     ) -> None:
-        """OffsetDelete, of partitions that exist."""
+        """Handle an OffsetDelete request from which unknown partitions have been removed."""
         offset_commits.delete(self.state, request, waiter, decision)
 
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, *, require_stable: bool
     ) -> OffsetFetchResponseGroup:
-        """OffsetFetch of one group."""
+        """Return one group's committed offsets for an OffsetFetch request."""
         return offset_fetches.fetch(self.state, request, require_stable=require_stable)
 
     # -- groups -----------------------------------------------------------------------------------
 
     def describe(self, group_id: str, version: int) -> DescribedGroup:
-        """DescribeGroups of one group."""
+        """Describe one group for a DescribeGroups request."""
         return descriptions.describe(self.state, group_id, version)
 
     def list_groups(self, states: Collection[str], types: Collection[str]) -> Iterator[ListedGroup]:
-        """ListGroups of this shard."""
+        """List this shard's groups for a ListGroups request."""
         return descriptions.list_groups(self.state, states, types)
 
     def delete_group(self, group_id: str, waiter: Waiter, decision: Decision) -> None:
-        """DeleteGroups of one group."""
+        """Delete one group for a DeleteGroups request."""
         expiry.delete_group(self.state, group_id, decision)
         decision.answer(waiter, DeletableGroupResult(group_id=group_id))

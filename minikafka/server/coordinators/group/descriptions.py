@@ -1,4 +1,4 @@
-"""DescribeGroups and ListGroups: what groups are there, and who is in them."""
+"""Builds the entries of DescribeGroups and ListGroups responses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,11 @@ _NOT_FOUND_SINCE = 6
 
 
 def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
-    """One group; one that is not there is Dead, and an error only since v6 (KIP-1043)."""
+    """Describe a classic group.
+
+    A group that is unknown or not classic has the state Dead. Since v6 it also gets the error
+    GROUP_ID_NOT_FOUND (KIP-1043).
+    """
     group = None if group_id in state.modern_groups else state.groups.get(group_id)
     if group is None:
         described = DescribedGroup(group_id=group_id, group_state=_DEAD)
@@ -31,7 +35,7 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
             reason = "is not a classic group" if known else "not found"
             described.error_message = f"Group {group_id} {reason}."
         return described
-    # Before the group is stable, the protocol and what members said for it may still change.
+    # The protocol and the members' metadata can still change until the group is stable.
     protocol = group.protocol if group.state is GroupState.STABLE else None
     return DescribedGroup(
         group_id=group_id,
@@ -55,7 +59,7 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
 def list_groups(
     state: GroupsState, states: Collection[str], types: Collection[str]
 ) -> Iterator[ListedGroup]:
-    """Groups in one of `states` and of one of `types` (any case; none named: all)."""
+    """List the groups that match both filters. Case is ignored, and an empty filter matches all."""
     wanted_states = {each.lower() for each in states}
     wanted_types = {each.lower() for each in types}
 
@@ -65,7 +69,7 @@ def list_groups(
         )
 
     classic_states = [each for each in GroupState if is_wanted(CLASSIC_TYPE, each.value)]
-    modern_groups = state.modern_groups.copy()  # the caller may take its time
+    modern_groups = state.modern_groups.copy()  # The caller may yield while iterating.
     classic = (
         ListedGroup(
             group_id=group.group_id,

@@ -1,4 +1,4 @@
-"""The kinds of modern groups, by the types of their records, and the way out of any of them."""
+"""Maps record types to kinds of modern group, and removes members from a group of any kind."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ MODERN_GROUP_RECORDS: Final = _CONSUMER_RECORDS | _SHARE_RECORDS | _STREAMS_RECO
 
 
 def group_type(record_type: int) -> type[ModernGroup[Any]]:
-    """The groups that one of `MODERN_GROUP_RECORDS` is about.
+    """Return the group class that a record type in `MODERN_GROUP_RECORDS` belongs to.
 
-    A broker without share or streams groups never loads them (ADR 16).
+    The modules of share and streams groups are imported only on first use (ADR 16).
     """
     if record_type in _SHARE_RECORDS:
         from minikafka.server.coordinators.group.share.group import ShareGroup
@@ -45,7 +45,7 @@ def remove_members(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Throw members out of a group, which turns classic if only classic members stay."""
+    """Remove members from a group. A consumer group may be downgraded to a classic group."""
     if isinstance(group, ConsumerGroup):
         migration.remove_members(state, group, member_ids, decision, now)
     else:

@@ -1,6 +1,6 @@
-"""What the log says of members that are taken out, whatever the kind of their group.
+"""The log messages for members that are removed from a group of any kind.
 
-Each line takes the group id, the member id and the member's host.
+The arguments of each message are the group id, the member id and the member's host.
 """
 
 from typing import Final

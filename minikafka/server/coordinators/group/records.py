@@ -1,4 +1,4 @@
-"""The records of groups and offsets, in the versions that Kafka 4.3 writes."""
+"""Builds the records of classic groups and offsets, in the versions that Kafka 4.3 writes."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 GROUP_METADATA_VERSION = 3
 OFFSET_COMMIT_VERSION = 4
 OFFSET_COMMIT_VERSION_WITH_EXPIRY = 1
-"""The only version with a time to expire at, which commits before v5 could ask for."""
+"""The only record version with an expiry time, which OffsetCommit could set before v5."""
 NO_EXPIRY = -1
 
 
 def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> CoordinatorRecord:
-    """The group with its members as they are, each with its assignment."""
+    """Build the record that stores a group with its members and their assignments."""
     return CoordinatorRecord(
         GroupMetadataKey(group=group.group_id),
         GroupMetadataValue(
@@ -54,7 +54,7 @@ def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> Coo
 
 
 def empty_group_metadata(group: ClassicGroup) -> CoordinatorRecord:
-    """The group without members."""
+    """Build the record that stores a group without members."""
     return CoordinatorRecord(
         GroupMetadataKey(group=group.group_id),
         GroupMetadataValue(
@@ -69,14 +69,14 @@ def empty_group_metadata(group: ClassicGroup) -> CoordinatorRecord:
 
 
 def group_tombstone(group_id: str) -> CoordinatorRecord:
-    """The group is gone."""
+    """Build the tombstone that deletes a classic group."""
     return CoordinatorRecord(GroupMetadataKey(group=group_id), None)
 
 
 def offset_commit(
     group_id: str, topic: str, partition: int, value: OffsetCommitValue
 ) -> CoordinatorRecord:
-    """A committed offset."""
+    """Build the record that stores a committed offset."""
     version = OFFSET_COMMIT_VERSION
     if value.expire_timestamp != NO_EXPIRY:
         version = OFFSET_COMMIT_VERSION_WITH_EXPIRY
@@ -86,7 +86,7 @@ def offset_commit(
 
 
 def offset_tombstone(group_id: str, topic: str, partition: int) -> CoordinatorRecord:
-    """The offset is gone."""
+    """Build the tombstone that deletes a committed offset."""
     return CoordinatorRecord(
         OffsetCommitKey(group=group_id, topic=topic, partition=partition), None
     )

@@ -1,8 +1,8 @@
-"""When the log refuses the records of a decision, its other changes are undone.
+"""Undoes the in-memory changes of a decision whose records could not be appended.
 
-Records are all that makes a modern group, so it is as it was, and `modern.timers` try again. A
-classic group is changed while deciding; it goes on as it is, unless the refused records were to
-make it.
+A modern group changes only through records, so it needs no rollback, and `modern.timers` retries
+any removals. A classic group is changed in memory before the append. It keeps those changes, unless
+the rejected records would have created the group.
 """
 
 from __future__ import annotations
@@ -25,15 +25,18 @@ _UNRECORDED_GENERATION = 0
 
 
 def take_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
-    """Leave the state as if this had not been decided; who waited for it is added to the answers,
-    all of which are going to be errors."""
+    """Roll back a rejected decision.
+
+    Requests that were waiting on a discarded group are added to the decision's answers, all of
+    which the runtime then fails.
+    """
     for record in decision.records:
         key: Any = record.key
         if key.api_key in MODERN_GROUP_RECORDS:
             if key.group_id not in state.modern_groups:
                 state.forget_modern_group(key.group_id)
             elif key.group_id in state.groups:
-                # It was about to turn classic.
+                # The rejected records would have downgraded the group to a classic group.
                 _forget(state, state.groups[key.group_id], decision)
         elif isinstance(key, GroupMetadataKey) and key.group in state.groups:
             group = state.groups[key.group]
@@ -48,7 +51,7 @@ def _is_first(value: object) -> bool:
 
 
 def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None:
-    """A group that never came to be."""
+    """Discard a classic group whose first record was never written."""
     del state.groups[group.group_id]
     modern = state.modern_groups.get(group.group_id)
     watched = () if modern is None else modern.members
@@ -62,7 +65,10 @@ def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None
 
 
 def _call_again(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
-    """A group that was to go, or to become a modern group: whoever waits in it is being told."""
+    """Restore a classic group whose deletion or upgrade was rejected.
+
+    Its pending requests are dropped, because the rejected decision already answers them.
+    """
     for member in group.members.values():
         group.take_join(member)
         member.sync_waiter = None

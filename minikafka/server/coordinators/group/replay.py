@@ -1,4 +1,4 @@
-"""Records of `__consumer_offsets` change the state: when loading, and right after each append."""
+"""Applies `__consumer_offsets` records to the state, while loading and after each append."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def replay(state: GroupsState, record: CoordinatorRecord, wall_ms: int) -> None:
-    """Take one record in; `wall_ms` is when it was written."""
+    """Apply one record whose timestamp is `wall_ms`."""
     key, value = record.key, record.value
     if isinstance(key, (OffsetCommitKey, LegacyOffsetCommitKey)):
         if state.pending_offsets:
@@ -50,7 +50,7 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
     if group is None:
         if record.value is None:
             return
-        # The tombstone of the classic group that it was may have been compacted away.
+        # Compaction may have removed the tombstone of a classic group with the same id.
         state.groups.pop(key.group_id, None)
         group = state.modern_groups[key.group_id] = wanted(key.group_id)
     group.replay(record)
@@ -61,13 +61,13 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
 def _overtake_pending(
     state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey, *, is_deletion: bool
 ) -> None:
-    """What open transactions have for this partition is older."""
+    """Supersede or discard the partition's offsets in open transactions, which are older."""
     overtake = state.pending_offsets.remove if is_deletion else state.pending_offsets.overtake
     overtake(key.group, (key.topic, key.partition))
 
 
 def replay_in_transaction(state: GroupsState, producer_id: int, record: CoordinatorRecord) -> None:
-    """Keep an offset of an open transaction back until its marker; its group is there already."""
+    """Hold a transactional offset until its marker arrives, and create its group if necessary."""
     key, value = record.key, record.value
     if isinstance(key, OffsetCommitKey) and isinstance(value, OffsetCommitValue):
         state.pending_offsets.add(producer_id, key.group, (key.topic, key.partition), record)
@@ -78,7 +78,7 @@ def replay_in_transaction(state: GroupsState, producer_id: int, record: Coordina
 def replay_end_transaction(
     state: GroupsState, producer_id: int, wall_ms: int, *, committed: bool
 ) -> None:
-    """The marker has come: its offsets count from now on, or never."""
+    """Apply a transaction's pending offsets if it committed, and discard them otherwise."""
     for record in state.pending_offsets.end(producer_id, committed=committed):
         assert isinstance(record.key, OffsetCommitKey), "no other record is kept back"
         assert record.value is not None, "a deletion is no commit"
@@ -100,12 +100,12 @@ def _keep_offset(
     value: OffsetCommitValue,
     wall_ms: int,
 ) -> None:
-    # One id for all offsets in a topic: a copy for each would be a sixth of what they take.
+    # Share one UUID object per topic. Separate copies would be a sixth of the offsets' memory.
     value.topic_id = state.topic_ids.setdefault(value.topic_id, value.topic_id)
     topics = state.offsets.setdefault(key.group, {})
     topics.setdefault(key.topic, {})[key.partition] = value
     if not state.has(key.group):
-        # A simple consumer: it commits without ever joining.
+        # A standalone consumer commits offsets without joining a group.
         state.groups[key.group] = ClassicGroup(key.group, wall_ms)
 
 
@@ -120,12 +120,12 @@ def _forget_offset(state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommit
 
 
 def restore(group: ClassicGroup, value: GroupMetadataValue) -> None:
-    """Make the group what the record says.
+    """Update a classic group from its metadata record.
 
-    A live group is that already but for assignments and state; its members keep all the protocols
-    they named (the record has only the one that was chosen) and their parked requests. A record
-    without members that begins no generation (the first record of a group, whose first member may
-    have joined meanwhile) changes no membership.
+    A live group already matches the record except for its assignments and state. Its members keep
+    their pending requests and all their protocols, although the record has only the selected
+    protocol. A record without members changes the membership only if it starts a new generation,
+    because a member may join before the group's first record is replayed.
     """
     begins = value.generation > group.generation
     group.generation = max(group.generation, value.generation)
@@ -134,7 +134,7 @@ def restore(group: ClassicGroup, value: GroupMetadataValue) -> None:
     if value.members:
         _restore_members(group, value)
         if not group.is_preparing:
-            # A consumer group that has just turned classic goes on with its rebalance.
+            # A group that was just downgraded keeps rebalancing instead of becoming stable.
             group.state = GroupState.STABLE
             group.timestamp = value.current_state_timestamp
     elif begins:
@@ -158,7 +158,7 @@ def _restore_members(group: ClassicGroup, value: GroupMetadataValue) -> None:
                 instance_id=recorded.group_instance_id,
                 client_id=recorded.client_id,
                 client_host=recorded.client_host,
-                # Records of version 0 know no rebalance timeout.
+                # Version 0 records have no rebalance timeout.
                 rebalance_timeout_ms=max(recorded.rebalance_timeout, 0) or recorded.session_timeout,
                 session_timeout_ms=recorded.session_timeout,
                 protocols=[(value.protocol or "", recorded.subscription)],

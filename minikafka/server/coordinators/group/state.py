@@ -1,4 +1,4 @@
-"""The state of one shard of the group coordinator: its groups, their offsets, their deadlines."""
+"""The state of one group coordinator shard: its groups, their offsets and their timers."""
 
 from __future__ import annotations
 
@@ -29,24 +29,24 @@ if TYPE_CHECKING:
 GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
 Offsets = dict[str, "dict[int, OffsetCommitValue]"]
-"""Committed offsets of a group, by topic and partition."""
+"""A group's committed offsets by topic and partition."""
 
 PATTERNS = "patterns"
-"""The search for the topics that a consumer group's patterns stand for goes on then."""
+"""The timer that runs the next step of a consumer group's pattern search."""
 SESSION = "session"
 JOIN = "join"
 SYNC = "sync"
 REBALANCE = "rebalance"
-"""A member of a modern group must give partitions up, or join again, by then."""
+"""The timer by which a member of a modern group must revoke partitions or rejoin."""
 INITIAL_DELAY = "initial delay"
-"""A streams group that was empty waits for more members until then."""
+"""The timer until which a previously empty streams group waits for more members."""
 
 
 class GroupsState:
-    """Owned by one `GroupCoordinatorShard`; replay and the rebalance change it.
+    """The mutable state of one `GroupCoordinatorShard`.
 
-    A group is in `groups`, if it is classic, or in `modern_groups`: a name belongs to one kind.
-    Offsets are kept in the same way for all.
+    A group id is either in `groups`, which holds classic groups, or in `modern_groups`. Offsets are
+    stored in the same way for both.
     """
 
     __slots__ = (
@@ -70,33 +70,33 @@ class GroupsState:
         self.configs = GroupConfigs(settings, image)
         self.topics = TopicsView(image)
         self.announcements: dict[str, Announcements] = {}
-        """By streams group."""
+        """The in-memory announcements of each streams group, by group id."""
         self.searches: dict[str, PatternSearch] = {}
-        """The last search for topics, also one that goes on, by consumer group."""
+        """The latest pattern search of each consumer group, which may still be running."""
         self.groups: dict[str, ClassicGroup] = {}
         self.modern_groups: dict[str, ModernGroup[Any]] = {}
         self.offsets: dict[str, Offsets] = {}
         self.topic_ids: dict[UUID, UUID] = {}
-        """The ids of topics with offsets, each by itself."""
+        """Interned topic ids, so that all offsets of a topic share one UUID object."""
         self.pending_offsets = PendingOffsets()
         self.timer = CoordinatorTimer()
 
     def group(self, group_id: str) -> ClassicGroup:
-        """The group. Raises KafkaError 25: nobody can be a member of a group that is not there."""
+        """Return a classic group. Raises UNKNOWN_MEMBER_ID if the group does not exist."""
         group = self.groups.get(group_id)
         if group is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
         return group
 
     def find(self, group_type: type[GroupT], group_id: str) -> GroupT | None:
-        """The modern group, if it is of this type."""
+        """Return the modern group with this id if it has the given type, and None otherwise."""
         group = self.modern_groups.get(group_id)
         return group if isinstance(group, group_type) else None
 
     def require(self, group_type: type[GroupT], group_id: str, missing: str = "") -> GroupT:
-        """The modern group of this type.
+        """Return the modern group with this id and type, or raise GROUP_ID_NOT_FOUND.
 
-        Raises KafkaError 69; `missing` is what its text calls a group that is not there at all.
+        `missing` replaces the words "<Kind> group" in the error message for an unknown group.
         """
         group = self.modern_groups.get(group_id)
         if isinstance(group, group_type):
@@ -108,18 +108,18 @@ class GroupsState:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, reason)
 
     def has(self, group_id: str) -> bool:
-        """Whether a group of any kind has this name."""
+        """Return whether a group of any kind has this id."""
         return group_id in self.groups or group_id in self.modern_groups
 
     def forget_modern_group(self, group_id: str) -> None:
-        """It is gone, and so is what was kept about it beside the log."""
+        """Remove a modern group and its in-memory state."""
         for by_group in (self.modern_groups, self.searches, self.announcements):
             by_group.pop(group_id, None)
 
     def new_member_id(self, prefix: str) -> str:
-        """`prefix` is the client id, or the instance id of a static member.
+        """Generate a member id that starts with `prefix`, which is a client id or instance id.
 
-        Raises KafkaError -1, as Kafka does, when neither a response nor a record could hold it.
+        As in Kafka, this raises UNKNOWN_SERVER_ERROR if the id is too long for a protocol string.
         """
         member_id = f"{prefix}-{UUID(int=self.random.getrandbits(128), version=4)}"
         if len(member_id.encode()) > MAX_STRING_BYTES:
@@ -127,24 +127,24 @@ class GroupsState:
         return member_id
 
     def new_uuid(self) -> str:
-        """An id in the form that Kafka's own clients choose: 22 characters."""
+        """Generate a 22-character base64 UUID, the format that Kafka's clients use for ids."""
         number = UUID(int=self.random.getrandbits(128), version=4)
         return urlsafe_b64encode(number.bytes).decode().rstrip("=")
 
     def extend_session(self, group: ClassicGroup, member: Member, now_ms: int) -> None:
-        """The member has shown that it lives."""
+        """Restart the session timer of a classic group's member."""
         self.timer.schedule(
             (SESSION, group.group_id, member.member_id), now_ms + member.session_timeout_ms
         )
 
     def end_session(self, group: ClassicGroup, member_id: str) -> None:
-        """Nobody waits for this member any more."""
+        """Cancel the session timer of a classic group's member."""
         self.timer.cancel((SESSION, group.group_id, member_id))
 
     def extend_modern_session(
         self, group: ModernGroup[Any], member: ModernMember, now_ms: int
     ) -> None:
-        """The member of a modern group has shown that it lives."""
+        """Restart the session timer of a modern group's member."""
         timeout_ms = member.own_session_timeout_ms
         if timeout_ms is None:
             timeout_ms = self.configs.number(group.group_id, group.kind.session_timeout_key)

@@ -1,4 +1,4 @@
-"""What a group must know of the topics that it reads: ids, numbers of partitions, racks."""
+"""Gives groups the ids, partition counts and racks of the topics that they subscribe to."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ _NO_TOPICS = 0
 
 
 class TopicsView:
-    """The topics of the metadata image as groups see them. What was worked out for a topic is kept
-    until `forget` is told that it has changed.
+    """The group coordinator's view of the topics in the metadata image.
+
+    A topic's hash is cached until `forget` is called for that topic.
     """
 
     __slots__ = ("_digests", "_image", "_names", "names_version", "version")
@@ -28,13 +29,13 @@ class TopicsView:
         self._image = image
         self._digests: dict[str, bytes] = {}
         self.version = 0
-        """Grows when topics change: a group that has seen this one has nothing to look for."""
+        """A counter that increases whenever any topic changes."""
         self._names = set(image.topics)
         self.names_version = 0
-        """Grows when there are other topics than before: so much for patterns."""
+        """A counter that increases when a topic is created or deleted, which affects patterns."""
 
     def forget(self, names: Iterable[str]) -> None:
-        """These topics have changed, or are new, or gone."""
+        """Invalidate the cached data of topics that were created, changed or deleted."""
         self.version += 1
         for name in names:
             self._digests.pop(name, None)
@@ -43,26 +44,26 @@ class TopicsView:
                 self.names_version += 1
 
     def names(self) -> list[str]:
-        """All topics."""
+        """Return the names of all topics."""
         return list(self._image.topics)
 
     def ids(self, names: Collection[str]) -> dict[str, UUID]:
-        """The ids of those topics that exist."""
+        """Return the id of each named topic, omitting topics that do not exist."""
         topics = self._image.topics
         return {name: topics[name].topic_id for name in names if name in topics}
 
     def name(self, topic_id: UUID) -> str | None:
-        """The name of a topic; None when it does not exist any more."""
+        """Return the name of a topic, or None if the topic was deleted."""
         topic = self._image.topics_by_id.get(topic_id)
         return None if topic is None else topic.name
 
     def partition_count(self, name: str) -> int:
-        """0 for a topic that does not exist."""
+        """Return a topic's number of partitions, or 0 if the topic does not exist."""
         topic = self._image.topics.get(name)
         return 0 if topic is None else len(topic.partitions)
 
     def named(self, partitions: Mapping[UUID, Iterable[int]]) -> list[tuple[UUID, str, list[int]]]:
-        """(id, name, partitions in ascending order) of those topics that exist."""
+        """Return the id, name and sorted partitions of each topic that still exists."""
         return [
             (topic_id, name, sorted(indexes))
             for topic_id, indexes in partitions.items()
@@ -70,16 +71,16 @@ class TopicsView:
         ]
 
     def by_name(self, partitions: Mapping[UUID, Iterable[int]]) -> dict[str, Iterable[int]]:
-        """Partitions by topic name, of topics that exist."""
+        """Return the partitions keyed by topic name, omitting deleted topics."""
         return {name: indexes for _, name, indexes in self.named(partitions)}
 
     def subscribed_topic(self, topic_id: UUID, *, with_racks: bool) -> SubscribedTopic:
-        """What assignors are told of a topic that exists."""
+        """Return an existing topic's partition count and racks as input for an assignor."""
         topic = self._image.topics_by_id[topic_id]
         return SubscribedTopic(len(topic.partitions), self._racks(topic) if with_racks else ())
 
     def _racks(self, topic: TopicImage) -> list[frozenset[str]]:
-        """For each partition, the racks with a replica."""
+        """Return the racks of each partition's replicas."""
         brokers = self._image.brokers
         return [
             frozenset(
@@ -91,11 +92,9 @@ class TopicsView:
         ]
 
     def metadata_hash(self, names: Collection[str], counts: Sequence[int] = ()) -> int:
-        """64 bits (signed) that differ when one of these topics does, or the `counts` that a group
-        has beside them; 0 when none exists.
+        """Return a signed 64-bit hash of the topics' metadata and `counts`, or 0 if none exists.
 
-        Kafka computes another hash. A coordinator that comes from there finds a new epoch to
-        begin, once.
+        Kafka uses a different hash, so a group that is migrated from Kafka starts one extra epoch.
         """
         digest = blake2b(digest_size=8)
         existing = sorted(name for name in names if name in self._image.topics)

@@ -1,7 +1,7 @@
-"""The runtime of coordinators: a replicated state machine per led partition of an internal topic.
+"""The coordinator runtime, which runs a state machine for each led partition of an internal topic.
 
-`coordinator_runtime` knows which partition a key belongs to and follows leadership;
-`coordinator_context` loads one shard from its log, appends what it decides and gives the responses
-when that is committed; `coordinator_loader` and `partition_writer` are the way from the log and to
-it; `interfaces` says what a coordinator and the broker must offer.
+`coordinator_runtime` maps keys to partitions and follows leadership changes. `coordinator_context`
+loads one shard, appends its records and sends its responses once the records are committed.
+`coordinator_loader` reads the log and `partition_writer` builds the batches. `interfaces` defines
+what the runtime needs from a shard and from the broker.
 """

@@ -1,12 +1,12 @@
-"""One partition of a coordinator's topic: its shard, and the responses that wait for its log.
+"""Runs one coordinator shard and holds its responses until their records are committed.
 
-    loading    the log is being replayed: COORDINATOR_LOAD_IN_PROGRESS
-    active     an operation decides, its records are appended and replayed, its responses wait until
-               the high watermark has passed all that was appended before them
-    closed     not led here any more, or not readable: NOT_COORDINATOR
+    loading  The log is being replayed. Requests fail with COORDINATOR_LOAD_IN_PROGRESS.
+    active   Each operation's records are appended and replayed. Its responses wait until the
+             high watermark has passed all records appended so far.
+    closed   The partition has moved or is unreadable. Requests fail with NOT_COORDINATOR.
 
-The shard's state always agrees with the log. An append that fails is an error for the requests that
-the operation would have answered, and for no others.
+The shard's state always matches the log. If an append fails, only the requests that the operation
+would have answered fail.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ logger = logging.getLogger("minikafka.coordinators")
 
 _KEYS_PER_STEP = 50
 
-# What clients are told about a failed append, as by Kafka; anything else is -1.
+# Maps append errors to the errors that clients receive, as in Kafka. Any other error becomes
+# UNKNOWN_SERVER_ERROR.
 _APPEND_ERRORS = {
     ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
@@ -52,7 +53,7 @@ _APPEND_ERRORS = {
 
 
 class CoordinatorContext(Generic[ShardT]):
-    """Owns one shard. `unavailable` is the error that answers requests while it is not active."""
+    """Runs one shard. While it is not active, requests fail with the error in `unavailable`."""
 
     __slots__ = (
         "_broker",
@@ -89,27 +90,27 @@ class CoordinatorContext(Generic[ShardT]):
         self._loader = CoordinatorLoader(replica.log, self._shard, config.is_compacted)
         self._late_markers: list[tuple[int, bool]] = []
         self._deferred: CommitQueue[tuple[int, Answer]] = CommitQueue()
-        """Responses with their deadlines in loop ms, which ascend like the offsets."""
+        """Responses that wait for replication, with their deadlines in event loop ms."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = 0
 
     def now(self) -> CurrentTime:
-        """The time at which an operation decides."""
+        """Return the current time on both clocks."""
         broker = self._broker
         return CurrentTime(int(broker.loop.time() * 1000), broker.wall_clock.now_ms())
 
     @property
     def shard(self) -> ShardT:
-        """The state machine, for inspection: it includes records that are not committed yet."""
+        """The shard, for inspection. Its state includes records that are not committed yet."""
         return self._shard
 
     @property
     def is_active(self) -> bool:
-        """Whether the shard may decide."""
+        """Whether the shard is loaded and this broker still leads its partition."""
         return self.unavailable is None and self.replica.is_leader
 
     def require_active(self) -> None:
-        """Raises KafkaError 14, 16."""
+        """Raise COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR unless the shard is active."""
         if not self.is_active:
             raise KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR)
 
@@ -117,18 +118,19 @@ class CoordinatorContext(Generic[ShardT]):
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to load."""
+        """Whether the partition's log has no records to load."""
         return bool(self.replica.log.log_start_offset == self.replica.log.log_end_offset)
 
     def load_piece(self) -> bool:
-        """Replay the next piece of the log; true when no more will come of it.
+        """Load the next part of the log and return whether loading has finished or failed.
 
-        After an OSError, which is for want of a descriptor, it can be called again.
+        Raises OSError if the process is out of file descriptors, in which case the call can be
+        retried.
         """
         if self.unavailable is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             return True
         try:
-            self._loader.log = self.replica.log  # it may have moved to another directory
+            self._loader.log = self.replica.log  # It may be in a new log directory.
             loaded = self._loader.load_piece()
         except OSError as error:
             if lacks_descriptors(error):
@@ -155,7 +157,7 @@ class CoordinatorContext(Generic[ShardT]):
     def write(
         self, waiter: Waiter, operation: Callable[[ShardT, Decision, CurrentTime], None]
     ) -> None:
-        """Have the shard decide; `waiter` is answered by this operation or a later one."""
+        """Run `operation` on the shard. This operation or a later one answers `waiter`."""
         if not self.is_active:
             waiter.fail(KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR))
             return
@@ -167,14 +169,14 @@ class CoordinatorContext(Generic[ShardT]):
         self._apply(decision, now)
 
     def read(self, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Answer `waiter` with what `query` says, once all that it has seen is committed."""
+        """Answer `waiter` with the result of `query` once the state that it read is committed."""
         self.write(waiter, lambda shard, decision, _: decision.answer(waiter, query(shard)))
 
     def end_transaction(self, producer_id: int, *, committed: bool) -> None:
-        """The marker of a producer's transaction has been appended to this partition.
+        """Notify the shard that a transaction marker was appended to its partition.
 
-        The loader of a shard reads the log as it was when the loading began: what is appended
-        meanwhile, which can only be markers, is replayed afterwards.
+        The loader stops at the offset where the log ended when loading began. Only markers can be
+        appended during loading, and they are replayed afterwards.
         """
         if self.unavailable is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             self._late_markers.append((producer_id, committed))
@@ -183,7 +185,7 @@ class CoordinatorContext(Generic[ShardT]):
             self._shard.replay_end_transaction(producer_id, wall_ms, committed=committed)
 
     def remove_expired(self) -> Steps[None]:
-        """Have the shard remove what has been kept for its retention time."""
+        """Delete the shard's entries that have exceeded their retention time."""
         yield from self.remove_deleted_topics()
         keys = self._shard.expirable() if self.is_active else []
         for at in range(0, len(keys), _KEYS_PER_STEP):
@@ -195,18 +197,19 @@ class CoordinatorContext(Generic[ShardT]):
             yield
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Tell the shard that the image has something new to say about these topics."""
+        """Notify the shard that the metadata of these topics has changed."""
         self._shard.on_topics_changed(names)
         if not self._broker.image.topics.keys().isdisjoint(self._deleted_topics):
-            # It is back: what is left of its namesake must go before anything is committed for it.
+            # A deleted topic was recreated. Remove the old topic's data before anything is
+            # committed for the new one.
             self._remove_deleted_topics_now()
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """These topics are gone; the shard learns it by `remove_deleted_topics`, or once loaded."""
+        """Remember deleted topics until `remove_deleted_topics` runs or the shard is loaded."""
         self._deleted_topics.update(dict.fromkeys(names))
 
     def remove_deleted_topics(self) -> Steps[None]:
-        """Have the shard remove what it has kept for them."""
+        """Delete the shard's data for the topics that were passed to `on_topics_deleted`."""
         while self._deleted_topics and self.is_active:
             decision = Decision()
             self._shard.on_topics_deleted(self._deleted_topics, decision)
@@ -221,7 +224,10 @@ class CoordinatorContext(Generic[ShardT]):
             pass
 
     def _apply(self, decision: Decision, now: CurrentTime) -> bool:
-        """Append, replay, answer; False when the records are not in the log."""
+        """Append and replay a decision's records and send or defer its responses.
+
+        Return False if the append failed.
+        """
         is_written = not decision.records or self._append(decision, now)
         self._schedule_timer()
         if not is_written:
@@ -245,7 +251,7 @@ class CoordinatorContext(Generic[ShardT]):
         producer = decision.producer
         append = self._broker.appender.append_own_batch
         try:
-            # All are built before the first is appended: one that cannot be leaves no trace.
+            # Build all batches first, so that nothing is appended if one of them is invalid.
             batches = list(
                 build_batches(
                     decision.records,
@@ -279,7 +285,7 @@ class CoordinatorContext(Generic[ShardT]):
     # -- waiting for the replicas: a delayed operation ---------------------------------------------
 
     def try_complete(self) -> None:
-        """The high watermark has moved: give the responses that it has passed."""
+        """Send the deferred responses whose records the high watermark has passed."""
         passed = self._deferred.take_committed(self.replica.high_watermark)
         if not self._deferred:
             self._release()
@@ -287,11 +293,11 @@ class CoordinatorContext(Generic[ShardT]):
             _answer(waiter, response)
 
     def expire(self) -> None:
-        """Those that have waited too long are told; their records may still be committed."""
+        """Fail the deferred responses that have timed out. Their records may still commit."""
         deferred = self._deferred
         now_ms = self.now().monotonic_ms
         late = []
-        # A loop may fire a timer up to a millisecond early.
+        # The event loop may fire a timer up to a millisecond early.
         while deferred and deferred.first[0] <= now_ms + 1:
             late.append(deferred.take()[1][0])
         if deferred:
@@ -302,7 +308,7 @@ class CoordinatorContext(Generic[ShardT]):
             waiter.fail(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
 
     def fail(self, error: KafkaError) -> None:
-        """One of the above has raised, a fault of ours; nobody shall wait for ever."""
+        """Fail all deferred responses after an internal error in `try_complete` or `expire`."""
         self._release()
         for _, (waiter, _) in self._deferred.take_all():
             waiter.fail(error)
@@ -314,7 +320,7 @@ class CoordinatorContext(Generic[ShardT]):
     # -- timers -----------------------------------------------------------------------------------
 
     def _schedule_timer(self) -> None:
-        """One timer of the loop for the earliest deadline of the shard."""
+        """Make sure that one event loop timer is set for the shard's earliest deadline."""
         due_ms = self._shard.next_deadline_ms()
         if due_ms is None or (self._timer is not None and self._timer_ms <= due_ms):
             return
@@ -337,10 +343,10 @@ class CoordinatorContext(Generic[ShardT]):
             self._shard.expire_timers(decision, now)
             self._apply(decision, now)
 
-    # -- the end ----------------------------------------------------------------------------------
+    # -- closing ----------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """This broker does not lead the partition any more, or stops: send away whoever waits."""
+        """Fail all pending requests with NOT_COORDINATOR, on loss of leadership or shutdown."""
         deferred = [waiter for _, (waiter, _) in self._deferred.take_all()]
         waiters: dict[int, Waiter] = {id(waiter): waiter for waiter in deferred}
         waiters.update((id(waiter), waiter) for waiter in self._shard.waiters())

@@ -1,4 +1,4 @@
-"""Loads a shard from its log, a piece at a time, so that requests are served in between."""
+"""Loads a shard from its log in small steps, so that the broker can serve requests meanwhile."""
 
 from __future__ import annotations
 
@@ -28,13 +28,14 @@ logger = logging.getLogger("minikafka.coordinators")
 _PIECE_BYTES = 64 << 10
 _REPLAYED_PIECE_BYTES = 16 << 10
 _PIECE_RECORDS = 100
-"""A piece of any kind takes some milliseconds at most."""
+"""With these limits, one loading step takes at most a few milliseconds."""
 
 
 class CoordinatorLoader:
-    """Reads a log up to the end it had when the loading began, then replays the newest records.
+    """Replays a log into a shard, up to the offset where the log ended when loading began.
 
-    Of a topic that is not compacted it replays all, as they are read.
+    For a compacted topic, only the latest record of each key is replayed. Otherwise every record is
+    replayed as it is read.
     """
 
     __slots__ = (
@@ -55,12 +56,12 @@ class CoordinatorLoader:
         self._end_offset = log.log_end_offset
         self._latest = LatestRecords()
         self._remaining: list[Entry] | None = None
-        """What is still to be replayed, the next at the end; None while the log is being read."""
+        """The entries left to replay, in reverse order, or None while the log is being read."""
 
     def load_piece(self) -> bool:
-        """Read or replay the next piece; true when all is loaded.
+        """Read or replay the next part of the log and return whether loading is complete.
 
-        Raises OSError, CorruptRecordError, ProtocolError (a record that nobody can read).
+        Raises OSError, CorruptRecordError, or ProtocolError for a record that cannot be decoded.
         """
         if not self._is_compacted:
             return self._read_piece(_REPLAYED_PIECE_BYTES, self._replay_batch)
@@ -71,14 +72,14 @@ class CoordinatorLoader:
         return self._replay_piece(self._remaining)
 
     def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
-        """Hand the next batches to `add`; true when the end is reached."""
+        """Pass the next batches to `add` and return whether the end offset was reached."""
         if self._offset >= self._end_offset:
             return True
         found = self.log.read(
             self._offset, size_bytes, max_offset=self._end_offset, min_one_batch=True
         )
         if found.region is None:
-            # What was left has been compacted away.
+            # Compaction has removed the remaining records.
             return True
         try:
             data = found.region.read(0, found.size)
@@ -94,7 +95,7 @@ class CoordinatorLoader:
         return bool(offset >= self._end_offset)
 
     def _replay_piece(self, remaining: list[Entry]) -> bool:
-        """True when nothing remains."""
+        """Replay the next few entries and return whether all entries have been replayed."""
         replayed = 0
         while remaining and replayed < _PIECE_RECORDS:
             entry = remaining.pop()
@@ -125,7 +126,7 @@ class CoordinatorLoader:
             self._shard.replay(decoded, record.timestamp)
 
     def _decode(self, record: Record) -> CoordinatorRecord | None:
-        """None for a record of a type that a newer broker has written."""
+        """Decode a record, or return None if its type is from a newer broker version."""
         schemas = self._shard.schemas
         try:
             about = schemas.decode_key(record.key or b"")

@@ -1,8 +1,8 @@
-"""All shards of one internal topic on this broker: finds the one of a key, and follows leadership.
+"""Manages a broker's shards of one internal topic: routes keys to them and follows leadership.
 
-A shard is loaded when this broker becomes the leader of its partition, whether somebody asks for
-it or not: from then on offsets expire and members time out. Until the topic exists no module of
-a shard is loaded: many brokers in tests never serve a group.
+A shard is loaded as soon as this broker leads its partition, even without requests, so that offsets
+expire and members time out. The shard's modules are not imported until the topic exists, because
+many brokers in tests never serve a group.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _DESCRIPTOR_WAIT_S = 0.1
 
 
 def java_hash(text: str) -> int:
-    """`String.hashCode` of Java, as a signed 32-bit number: over UTF-16 code units."""
+    """Return Java's `String.hashCode` of `text` as a signed 32-bit integer."""
     value = 0
     units = text.encode("utf-16-be", "surrogatepass")
     for index in range(0, len(units), 2):
@@ -41,22 +41,21 @@ def java_hash(text: str) -> int:
     return value - (1 << 32) if value >= 1 << 31 else value
 
 
-@lru_cache(maxsize=256)  # The hash is a loop in Python: a tenth of a heartbeat.
+@lru_cache(maxsize=256)  # Hashing would take a tenth of a heartbeat's time.
 def partition_for(key: str, count: int) -> int:
-    """The partition of an internal topic that is responsible for `key`: a group id, a transactional
-    id, or what a share group calls one of its partitions.
+    """Return the internal topic's partition for a group id, transactional id or share key.
 
-    A negative hash is negated, unlike that of a record's key, whose sign bit is cleared; the one
-    number whose absolute value no Java int holds counts as 0.
+    As in Kafka, this uses the absolute value of the hash, whereas the producer's partitioner clears
+    the sign bit. The minimum 32-bit integer has no absolute value in Java and maps to 0.
     """
     value = java_hash(key)
     return 0 if value == -(1 << 31) else abs(value) % count
 
 
 class CoordinatorRuntime(Generic[ShardT]):
-    """The coordinators of `topic`, from `start` to `close`. One after the other is loaded.
+    """The coordinator shards of `topic` on this broker, which are loaded one at a time.
 
-    `make_shard` makes one that knows nothing yet.
+    `make_shard` creates an empty shard.
     """
 
     __slots__ = (
@@ -85,7 +84,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._is_open = False
 
     def start(self) -> None:
-        """Load every shard that is led here, and follow leadership from now on."""
+        """Load the shards that this broker leads and start following leadership changes."""
         assert not self._is_open, "started twice"
         self._is_open = True
         for index in range(self.partition_count):
@@ -94,17 +93,17 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     @property
     def is_open(self) -> bool:
-        """Whether it was started, and the broker does not stop."""
+        """Whether the runtime has been started and not closed yet."""
         return self._is_open
 
     @property
     def partition_count(self) -> int:
-        """Partitions of the topic, 0 until it exists."""
+        """The number of partitions of the internal topic, or 0 if it does not exist yet."""
         topic = self._broker.image.topics.get(self.topic)
         return 0 if topic is None else len(topic.partitions)
 
     def partition_for(self, key: str) -> int | None:
-        """The partition responsible for `key`; None until the topic exists."""
+        """Return the partition that owns `key`, or None if the topic does not exist yet."""
         count = self.partition_count
         return partition_for(key, count) if count else None
 
@@ -114,22 +113,24 @@ class CoordinatorRuntime(Generic[ShardT]):
         waiter: Waiter,
         operation: Callable[[ShardT, Decision, CurrentTime], None],
     ) -> None:
-        """Have the shard responsible for `key` decide.
+        """Run `operation` on the shard that owns `key`.
 
-        `waiter` fails with 14 (loading), 15 (the topic does not exist), 16 (led elsewhere).
+        `waiter` fails with COORDINATOR_NOT_AVAILABLE if the topic does not exist, NOT_COORDINATOR
+        if another broker leads the partition, and COORDINATOR_LOAD_IN_PROGRESS while the shard is
+        loading.
         """
         context = self._context(key, waiter)
         if context is not None:
             context.write(waiter, operation)
 
     def read(self, key: str, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Answer `waiter` with what the shard of `key` says; it fails as in `write`."""
+        """Run `query` on the shard that owns `key` and answer `waiter`. Fails like `write`."""
         context = self._context(key, waiter)
         if context is not None:
             context.read(waiter, query)
 
     def end_transaction(self, index: int, producer_id: int, *, committed: bool) -> None:
-        """The marker of a producer's transaction has been appended to partition `index`."""
+        """Notify the shard of partition `index` that a transaction marker was appended."""
         context = self._contexts.get(index)
         if context is not None:
             context.end_transaction(producer_id, committed=committed)
@@ -145,19 +146,19 @@ class CoordinatorRuntime(Generic[ShardT]):
         return context
 
     def coordinator_epoch(self, key: str) -> int | None:
-        """The leader epoch in which this broker coordinates `key`; None if it does not."""
+        """Return the leader epoch of the shard that owns `key`, or None if it is not led here."""
         index = self.partition_for(key)
         context = None if index is None else self._contexts.get(index)
         return None if context is None else context.epoch
 
     def contexts(self) -> Iterator[CoordinatorContext[ShardT]]:
-        """One for every partition that is led here."""
+        """Return the contexts of all partitions that this broker leads."""
         return iter(list(self._contexts.values()))
 
     # -- leadership -------------------------------------------------------------------------------
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow a committed change of the metadata; after the replicas have."""
+        """Apply a committed metadata change. The replicas must have applied it first."""
         if not self._is_open:
             return
         if self.topic in delta.deleted_topics:
@@ -174,7 +175,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             run_in_slices(self._in_each(CoordinatorContext.remove_deleted_topics))
 
     def replica_started(self, topic: str, index: int) -> None:
-        """A replica of this broker is there, perhaps some turns after the metadata said so."""
+        """Load a shard whose replica has started, which can happen after the metadata change."""
         if self._is_open and topic == self.topic:
             self._follow_leadership(index)
 
@@ -204,7 +205,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     # -- loading ----------------------------------------------------------------------------------
 
     def _load(self, context: CoordinatorContext[ShardT]) -> None:
-        """Load it at once if that is nothing, or in its turn."""
+        """Activate an empty shard immediately, or queue a nonempty shard for loading."""
         if context.is_empty:
             context.load_piece()
             return
@@ -213,7 +214,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             self._load_piece()
 
     def _load_piece(self) -> None:
-        """A piece of the first in the queue; everybody else has a turn before the next one."""
+        """Run one loading step of the first queued shard and yield to the event loop."""
         try:
             loaded = self._loading[0].load_piece()
         except OSError:
@@ -227,7 +228,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         if self._loading:
             self._load_piece()
 
-    # -- expiration and end -----------------------------------------------------------------------
+    # -- expiration and shutdown ------------------------------------------------------------------
 
     def _schedule_expiration(self) -> None:
         if self._is_open:
@@ -246,7 +247,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             yield from work(context)
 
     def close(self) -> None:
-        """The broker stops: whoever waits is sent away."""
+        """Unload all shards and fail their pending requests when the broker shuts down."""
         self._is_open = False
         for index in list(self._contexts):
             self._unload(index)

@@ -1,4 +1,4 @@
-"""What the runtime needs of a coordinator, and of the broker around it."""
+"""The interfaces that the coordinator runtime requires from shards and from the broker."""
 
 from __future__ import annotations
 
@@ -18,67 +18,67 @@ class CoordinatorShard(Protocol):
 
     @property
     def schemas(self) -> Schemas:
-        """The record types of its topic."""
+        """The record types of the shard's topic."""
         ...
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Take in a record that is in the log."""
+        """Apply a record from the log to the state."""
         ...
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Take in a record of a producer's open transaction."""
+        """Handle a record that belongs to a producer's open transaction."""
         ...
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """The marker that ends a producer's transaction is in the log."""
+        """Handle the marker that commits or aborts a producer's transaction."""
         ...
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """The records of this decision are not in the log: take back what deciding has changed.
+        """Undo the in-memory changes of a decision whose records could not be appended.
 
-        All its answers become errors; others that waited for it can be added to them.
+        The runtime then fails all waiters in the decision. The shard may add more waiters to it.
         """
         ...
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """The whole log has been replayed; requests come from now on."""
+        """Prepare to serve requests after the whole log has been replayed."""
         ...
 
     def waiters(self) -> Iterator[Waiter]:
-        """Every request that waits here for others, like a JoinGroup for the other members."""
+        """Yield the requests that the shard is holding, such as a pending JoinGroup."""
         ...
 
     def next_deadline_ms(self) -> int | None:
-        """When to call `expire_timers` at the latest, in loop time."""
+        """Return the event loop time at which `expire_timers` must next be called, or None."""
         ...
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Decide what timers that have run out ask for, those of one group at a time: a write that
-        is refused concerns nobody else."""
+        """Handle expired timers, for one group per call so that a failed write affects no other."""
         ...
 
     def expirable(self) -> list[Any]:
-        """The keys of all that may expire."""
+        """Return the keys of all entries that could expire."""
         ...
 
     def remove_expired(self, decision: Decision, now: CurrentTime, keys: Collection[Any]) -> None:
-        """Write tombstones for those that have been kept for their retention time.
+        """Add tombstones for the entries that have exceeded their retention time.
 
-        `keys` are a few of `expirable`, and some of them may have gone since.
+        `keys` is a subset of the result of `expirable`. Some of those entries may have been deleted
+        since.
         """
         ...
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """These topics were created, deleted, or have other partitions or replicas than before."""
+        """Handle topics that were created or deleted, or whose partitions or replicas changed."""
         ...
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Write tombstones for what was kept for topics that are gone, see `TOMBSTONES_AT_ONCE`."""
+        """Add tombstones for the data of deleted topics. See `TOMBSTONES_AT_ONCE`."""
         ...
 
 
 class Replica(Protocol):
-    """A partition on this broker."""
+    """This broker's replica of one partition."""
 
     is_leader: bool
     leader_epoch: int
@@ -89,41 +89,41 @@ class Replica(Protocol):
 
 
 class ReplicaManager(Protocol):
-    """The partitions of this broker."""
+    """The component that holds this broker's replicas."""
 
     def partition(self, topic: str, index: int) -> Any:
-        """A replica by name; raises KafkaError when it is not here."""
+        """Return a local replica. Raises `KafkaError` if this broker does not host it."""
         ...
 
     def storage_failed(self, partition: Any, error: OSError) -> None:
-        """A read of this partition's log failed."""
+        """Report an I/O error in the partition's log."""
         ...
 
 
 class RecordAppender(Protocol):
-    """The way into a partition."""
+    """The component that appends batches to partitions."""
 
     def append_own_batch(
         self, partition: Any, batch: memoryview, header: BatchHeader, wall_ms: int
     ) -> Any:
-        """Append as the leader with acks=all, and wake who waits for it. Raises KafkaError."""
+        """Append a batch with acks=all and wake waiting fetches. Raises `KafkaError`."""
         ...
 
 
 class Purgatory(Protocol):
-    """Delayed operations: tried again when the high watermark has moved."""
+    """The component that holds delayed operations until they complete or time out."""
 
     def park(self, operation: Any, wait_ms: int) -> None:
-        """Keep `operation`; its `expire` is called after `wait_ms`."""
+        """Hold `operation` and call its `expire` method after `wait_ms`."""
         ...
 
     def release(self, operation: Any) -> None:
-        """`operation` waits no more."""
+        """Stop holding `operation` and cancel its timeout."""
         ...
 
 
 class BrokerParts(NamedTuple):
-    """What of a broker its coordinators work with."""
+    """The broker components that coordinators use."""
 
     image: MetadataImage
     replicas: ReplicaManager
@@ -135,13 +135,13 @@ class BrokerParts(NamedTuple):
 
 
 class CoordinatorConfig(NamedTuple):
-    """The settings that each kind of coordinator has under names of its own."""
+    """The runtime's settings, which each kind of coordinator reads from different configs."""
 
     write_timeout_ms: int
-    """How long a response waits for the replicas."""
+    """The maximum time that a response waits for its records to be replicated."""
     codec: int
-    """Compression of the records."""
+    """The compression codec of the record batches."""
     expiration_interval_ms: int
-    """How often `remove_expired` is called."""
+    """The interval between calls of the shard's `remove_expired`."""
     is_compacted: bool = True
-    """If not, every record is replayed, and with its offset: the shard says what it needs."""
+    """Whether the topic is compacted. If not, every record is replayed, with its offset."""

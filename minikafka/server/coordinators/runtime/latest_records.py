@@ -1,8 +1,8 @@
-"""What compaction would leave of a coordinator's log: of each key its newest record.
+"""Reduces a coordinator's log to the latest record of each key, as compaction would.
 
-The cleaner may have removed every other record already, so a state machine must come to the same
-state without them. Kafka's rule for transactions follows, too: of two commits of an offset that one
-counts whose record is newer, not the one whose marker is.
+The log cleaner may already have removed all older records, so a shard must reach the same state
+without them. This also implements Kafka's rule for transactional offsets: of two commits, the one
+with the later record wins, regardless of the order of their markers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class PendingRecord(NamedTuple):
-    """A record of a transaction whose marker has not come."""
+    """A record of a transaction that has no marker yet."""
 
     offset: int
     producer_id: int
@@ -31,37 +31,37 @@ class PendingRecord(NamedTuple):
 
 
 class UnopenedBatch(NamedTuple):
-    """Records that all count, as the log has them."""
+    """A batch that is kept undecoded until it is replayed as a whole."""
 
     base_offset: int
     batch: bytes
 
 
 Entry = Record | PendingRecord | UnopenedBatch
-"""Each begins with its place in the log."""
+"""A record or batch to replay. The first field of each type is its offset in the log."""
 
 _place = itemgetter(0)
 
 
 class LatestRecords:
-    """Owns what has been read of one log.
+    """Collects the latest records while one log is being read.
 
-    Most batches repeat an earlier one: a group commits the same partitions again and again. Where
-    all bytes around the values are equal, so are the keys; such a batch takes the place of the one
-    before without being opened.
+    Most batches have the same keys as an earlier batch, because a group commits the same partitions
+    repeatedly. If two batches are equal except for their values, the newer one replaces the older
+    one without being decoded.
     """
 
     __slots__ = ("_entries", "_layouts", "_open_transactions")
 
     def __init__(self) -> None:
         self._entries: dict[bytes | tuple[bytes, ...] | None, Entry] = {}
-        """Records by key, unopened batches by the bytes around their values."""
+        """Records by key, and undecoded batches by all of their bytes except the values."""
         self._layouts: dict[tuple[int, int], tuple[list[tuple[int, int]], Struct]] = {}
-        """Where those bytes are, by the length of a batch and its number of records."""
+        """The positions of the values in a batch, by batch length and record count."""
         self._open_transactions: dict[int, list[Record]] = {}
 
     def add(self, header: BatchHeader, batch: bytes) -> None:
-        """Take in the next batch of the log. Raises CorruptRecordError."""
+        """Add the next batch of the log. Raises `CorruptRecordError` if it is malformed."""
         if header.attributes:
             self._add_special(header, batch)
             return
@@ -80,12 +80,12 @@ class LatestRecords:
     def _keep(self, records: Sequence[Record]) -> None:
         entries = self._entries
         for record in records:
-            # Taken out first, for the order of the entries is nearly that of the log.
+            # Reinsert the key to keep the entries nearly in log order, which speeds up sorting.
             entries.pop(record.key, None)
             entries[record.key] = record
 
     def _keep_whole(self, header: BatchHeader, batch: bytes, records: Sequence[Record]) -> bool:
-        """Keep a batch whose keys have come before: they will come again."""
+        """Try to store a batch with repeated keys undecoded, and return whether that succeeded."""
         size = header.batch_length, header.record_count
         widths = _widths(batch, records)
         if size not in self._layouts:
@@ -101,7 +101,7 @@ class LatestRecords:
         return True
 
     def _add_special(self, header: BatchHeader, batch: bytes) -> None:
-        """A batch that is compressed, of a transaction, or the marker that ends one."""
+        """Add a compressed batch, a transactional batch or a transaction marker."""
         records = decode_records(batch)
         if header.is_control:
             for record in records:
@@ -120,7 +120,7 @@ class LatestRecords:
         return known is None or known[0] < record.offset
 
     def take_newest_first(self) -> list[Entry]:
-        """What remains, the end of the log in front; it is not kept here any longer."""
+        """Remove and return all entries, sorted by descending offset."""
         entries, self._entries = list(self._entries.values()), {}
         for producer_id, records in self._open_transactions.items():
             entries += [PendingRecord(each.offset, producer_id, each) for each in records]
@@ -129,10 +129,11 @@ class LatestRecords:
 
 
 def _widths(batch: bytes, records: Sequence[Record]) -> list[tuple[int, int]]:
-    """How many bytes of the body are before each value, and in it; behind the last value comes one.
+    """Return, for each record, the number of bytes before its value and the value's length.
 
-    That byte is the number of headers, 0. Where there are some, the bytes that are left out are
-    not quite the value's, but never those of a key.
+    A final entry covers the one byte after the last value, which is a header count of 0. If a
+    record does have headers, the skipped bytes are not exactly its value, but they never include a
+    key.
     """
     widths, start, end = [], HEADER_BYTES, HEADER_BYTES
     for record in records:

@@ -1,4 +1,4 @@
-"""Builds batches from the records of a decision, as large as the topic allows."""
+"""Packs a decision's records into batches that fit the topic's size limit."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CoordinatorRecord
 
 _BATCH_OVERHEAD_BYTES = 128
-_RECORD_OVERHEAD_BYTES = 32  # more than varints and timestamp of one record take
+_RECORD_OVERHEAD_BYTES = 32  # An upper bound for a record's varints and timestamp.
 
 
 def build_batches(
@@ -27,10 +27,10 @@ def build_batches(
     max_bytes: int,
     producer: tuple[int, int] | None = None,
 ) -> Iterator[tuple[Sequence[CoordinatorRecord], memoryview]]:
-    """Batches of at most `max_bytes`, each with what is in it; the tombstones of a thousand offsets
-    take several. With a `producer` (id, epoch) they are part of its transaction.
+    """Yield batches of at most `max_bytes`, each paired with the records that it contains.
 
-    Raises KafkaError 10 when one record alone is too large.
+    If `producer` (an id and epoch) is given, the batches are transactional. Raises
+    MESSAGE_TOO_LARGE if a single record does not fit.
     """
     fields: list[RecordFields] = []
     size, first = _BATCH_OVERHEAD_BYTES, 0
@@ -49,7 +49,7 @@ def build_batches(
 def _build(
     fields: list[RecordFields], codec: int, max_bytes: int, producer: tuple[int, int] | None
 ) -> memoryview:
-    # Kafka numbers the records of these batches although nobody counts them.
+    # Kafka sets the base sequence of these batches to 0, although it is never checked.
     producer_id, producer_epoch = producer or (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
     batch = build_batch(
         fields,

@@ -1,6 +1,6 @@
-"""The share coordinator (KIP-932) of one partition of `__share_group_state`.
+"""The share coordinator (KIP-932), which stores share state in `__share_group_state`.
 
-It keeps what the leaders of partitions tell it about each share group's progress, and fences former
-leaders. `state` is what it knows of one share partition, `records` that state in the log, and
-`coordinator_shard` decides the requests.
+It stores the progress that partition leaders report for each share group, and fences former
+leaders. `state` defines the state of one share partition, `records` converts it to and from log
+records, and `coordinator_shard` handles the requests.
 """

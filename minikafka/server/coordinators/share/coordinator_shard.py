@@ -1,7 +1,7 @@
-"""The share coordinator of one partition of `__share_group_state`.
+"""The share coordinator for one partition of `__share_group_state`.
 
-Two epochs fence a writer: the *leader epoch* of the partition, which a new leader announces by
-reading, and the *state epoch*, which the group coordinator gives each time it initializes.
+Two epochs fence stale writers. A new partition leader raises the *leader epoch* when it reads the
+state. The group coordinator sets the *state epoch* each time it initializes the state.
 """
 
 from __future__ import annotations
@@ -50,9 +50,10 @@ _NO_STATE: Final = ShareState(
 
 
 class ShareCoordinatorShard:
-    """Owns `states`; what the runtime calls is described in `runtime.interfaces`.
+    """Stores the `states` of share partitions and implements `interfaces.CoordinatorShard`.
 
-    Every request raises KafkaError 3 for a partition that does not exist, 42 for a negative one.
+    Requests raise UNKNOWN_TOPIC_OR_PARTITION for an unknown partition and INVALID_REQUEST for a
+    negative partition index.
     """
 
     __slots__ = ("_image", "_next_offset", "_settings", "states")
@@ -68,7 +69,7 @@ class ShareCoordinatorShard:
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Take in a record that is in the log."""
+        """Apply a snapshot, an update or a tombstone from the log."""
         about, value = record.key, record.value
         assert isinstance(about, ShareSnapshotKey | ShareUpdateKey)
         key = SharePartitionKey(about.group_id, about.topic_id, about.partition)
@@ -76,26 +77,26 @@ class ShareCoordinatorShard:
         if isinstance(value, ShareSnapshotValue):
             self.states[key] = records.state_of(value, record.offset)
         elif isinstance(value, ShareUpdateValue):
-            if key in self.states:  # Else its snapshot was pruned, and a newer one will come.
+            if key in self.states:  # Otherwise its snapshot was pruned and a newer one follows.
                 self.states[key] = records.updated(self.states[key], records.update_of(value))
         elif isinstance(about, ShareSnapshotKey):
             self.states.pop(key, None)
 
     def first_needed_offset(self) -> int:
-        """Where the oldest snapshot in force is: the log below it may be deleted."""
+        """Return the offset of the oldest current snapshot. The log before it can be deleted."""
         offsets = (state.snapshot_offset for state in self.states.values())
         return min(offsets, default=self._next_offset)
 
     def expirable(self) -> list[SharePartitionKey]:
-        """All share partitions."""
+        """Return the keys of all share partitions."""
         return list(self.states)
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[SharePartitionKey]
     ) -> None:
-        """Write old snapshots anew, which would keep all behind them from being pruned.
+        """Rewrite old snapshots that would prevent the log from being pruned.
 
-        This also removes what was kept for a topic that was deleted while nobody coordinated.
+        This also deletes the state of topics that were deleted while the shard had no coordinator.
         """
         cold_ms = now.wall_ms - self._settings.share_coordinator_cold_partition_snapshot_interval_ms
         for key in filter(self.states.__contains__, keys):
@@ -106,39 +107,39 @@ class ShareCoordinatorShard:
                 decision.records.append(_next_snapshot(key, state, now))
 
     def _holds_back_pruning(self, state: ShareState) -> bool:
-        """Whether there must be outdated records behind its snapshot."""
+        """Return whether the log after this state's snapshot must contain obsolete records."""
         return self._next_offset - state.snapshot_offset > len(self.states)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Remove the states of all topics that are gone."""
+        """Add tombstones for the share partitions of all deleted topics."""
         topics = self._image.topics_by_id
         decision.records += [records.tombstone(k) for k in self.states if k.topic_id not in topics]
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Nothing is derived from topics."""
+        """Do nothing, because the shard caches no topic metadata."""
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Nobody writes to this topic in a transaction."""
+        """Do nothing, because this topic has no transactional records."""
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """Nobody writes to this topic in a transaction."""
+        """Do nothing, because this topic has no transactional records."""
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Deciding changes nothing here."""
+        """Do nothing, because the state changes only when records are replayed."""
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """The log is all there is to know."""
+        """Do nothing, because the log contains the whole state."""
 
     def waiters(self) -> Iterator[Waiter]:
-        """No request waits here for others."""
+        """Return no waiters, because this shard never holds requests."""
         return iter(())
 
     def next_deadline_ms(self) -> int | None:
-        """Nothing times out here: locks are the leader's."""
+        """Return None, because partition leaders handle the lock timeouts."""
         return None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """There are no timers."""
+        """Do nothing, because this shard has no timers."""
 
     # -- requests ---------------------------------------------------------------------------------
 
@@ -149,13 +150,17 @@ class ShareCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Begin anew at an offset, or at -1: where the leader will say. Raises KafkaError 124."""
+        """Create or reset a share partition's state. A start offset of -1 lets the leader choose.
+
+        Raises FENCED_STATE_EPOCH if the request's state epoch is stale.
+        """
         before = self.summary(key)
         if data.state_epoch != UNKNOWN and data.state_epoch < before.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         is_repeated = key in self.states and data.state_epoch == before.state_epoch
         if is_repeated and data.start_offset == UNKNOWN:
-            # A deposed group coordinator's, perhaps: the queue would begin anew at its end.
+            # This duplicate may come from a former group coordinator. Applying it could reset the
+            # share partition to the end of the log.
             return
         state = replace(
             before,
@@ -170,7 +175,11 @@ class ShareCoordinatorShard:
     def read(
         self, key: SharePartitionKey, leader_epoch: int, decision: Decision, now: CurrentTime
     ) -> ShareState:
-        """The state, for a leader whose predecessors are fenced by this. KafkaError 42, 74."""
+        """Return a share partition's state and fence leaders with a lower leader epoch.
+
+        Raises INVALID_REQUEST if the state is not initialized, and FENCED_LEADER_EPOCH if
+        `leader_epoch` is stale.
+        """
         state = self._initialized(key, "Read")
         if leader_epoch < state.leader_epoch:
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
@@ -186,7 +195,10 @@ class ShareCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Merge a leader's changes; neither epoch is raised. Raises KafkaError 42, 74, 124."""
+        """Merge a leader's changes into the state, without changing either epoch.
+
+        Raises INVALID_REQUEST, FENCED_LEADER_EPOCH or FENCED_STATE_EPOCH.
+        """
         state = self._initialized(key, "Write")
         if data.leader_epoch != UNKNOWN and data.leader_epoch < state.leader_epoch:
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
@@ -196,14 +208,15 @@ class ShareCoordinatorShard:
         if start_offset == UNKNOWN:
             start_offset = state.start_offset
         elif start_offset < state.start_offset:
-            # It was overtaken by a later write, and must not bring finished records back.
+            # A later write has already moved the start offset, and finished records must stay
+            # finished.
             start_offset, complete_count = state.start_offset, state.delivery_complete_count
         batches = combine(state_batches(data.state_batches), start_offset)
         update = Update(state.leader_epoch, start_offset, complete_count, batches)
         decision.records.append(self._record(key, state, update, now))
 
     def summary(self, key: SharePartitionKey) -> ShareState:
-        """The state; without one, a start offset of -1."""
+        """Return a share partition's state, or a placeholder with start offset -1."""
         if key.partition < 0:
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST, "The partition id cannot be a negative number."
@@ -214,7 +227,7 @@ class ShareCoordinatorShard:
         return self.states.get(key, _NO_STATE)
 
     def delete(self, key: SharePartitionKey, decision: Decision) -> None:
-        """Remove the state, if there is one."""
+        """Delete a share partition's state if it exists."""
         if self.summary(key) is not _NO_STATE:
             decision.records.append(records.tombstone(key))
 

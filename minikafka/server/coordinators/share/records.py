@@ -1,7 +1,7 @@
-"""The records of `__share_group_state`: a snapshot has a whole state, an update what has changed.
+"""The records of `__share_group_state`: snapshots of a whole state and incremental updates.
 
-The updates of a share partition share one key, so the topic is not compacted, and every record of
-it is replayed.
+All updates of a share partition have the same key, so the topic cannot be compacted and every
+record is replayed.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from minikafka.server.coordinators.share.state import (
 
 
 class Update(NamedTuple):
-    """A change of a state; an epoch or offset of -1 stays as it is."""
+    """A change to a share partition's state. An epoch or offset of -1 keeps the current value."""
 
     leader_epoch: int
     start_offset: int
@@ -35,7 +35,7 @@ class Update(NamedTuple):
 
 
 def snapshot_record(key: SharePartitionKey, state: ShareState) -> CoordinatorRecord:
-    """The whole `state`."""
+    """Build the snapshot record that stores all of `state`."""
     value = ShareSnapshotValue(
         snapshot_epoch=state.snapshot_epoch,
         state_epoch=state.state_epoch,
@@ -50,12 +50,12 @@ def snapshot_record(key: SharePartitionKey, state: ShareState) -> CoordinatorRec
 
 
 def tombstone(key: SharePartitionKey) -> CoordinatorRecord:
-    """The share partition has no state any more."""
+    """Build the tombstone that deletes a share partition's state."""
     return CoordinatorRecord(ShareSnapshotKey(**key._asdict()), None)
 
 
 def update_record(key: SharePartitionKey, snapshot_epoch: int, update: Update) -> CoordinatorRecord:
-    """`update`, which follows the snapshot of that epoch."""
+    """Build the record of an update that follows the snapshot with `snapshot_epoch`."""
     value = ShareUpdateValue(
         snapshot_epoch=snapshot_epoch,
         leader_epoch=update.leader_epoch,
@@ -67,7 +67,7 @@ def update_record(key: SharePartitionKey, snapshot_epoch: int, update: Update) -
 
 
 def state_of(value: ShareSnapshotValue, offset: int) -> ShareState:
-    """The state in the snapshot at this offset of the log."""
+    """Return the state stored in a snapshot record, which is at `offset` in the log."""
     return ShareState(
         value.snapshot_epoch,
         value.state_epoch,
@@ -82,13 +82,13 @@ def state_of(value: ShareSnapshotValue, offset: int) -> ShareState:
 
 
 def update_of(value: ShareUpdateValue) -> Update:
-    """The change in a record."""
+    """Return the update stored in an update record."""
     batches = tuple(state_batches(value.state_batches))
     return Update(value.leader_epoch, value.start_offset, value.delivery_complete_count, batches)
 
 
 def updated(state: ShareState, update: Update) -> ShareState:
-    """`state` after `update`."""
+    """Return the state that results from applying `update` to `state`."""
     start_offset = state.start_offset if update.start_offset == UNKNOWN else update.start_offset
     return replace(
         state,

@@ -1,4 +1,4 @@
-"""The stored state of a share partition, and how a leader's changes are merged into it."""
+"""The stored state of a share partition, and the merging of a leader's changes into it."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ if TYPE_CHECKING:
     from uuid import UUID
 
 UNKNOWN: Final = -1
-"""A start offset or count that was never written; in an update, one that stays as it is."""
+"""Marks a start offset or count that was never written or that an update leaves unchanged."""
 
 
 class SharePartitionKey(NamedTuple):
-    """One partition as one share group consumes it."""
+    """Identifies a share partition, which is one topic partition as consumed by one share group."""
 
     group_id: str
     topic_id: UUID
@@ -25,12 +25,12 @@ class SharePartitionKey(NamedTuple):
 
     @property
     def coordinator_key(self) -> str:
-        """What FindCoordinator asks for, and what is hashed: `group:topic id:partition`."""
+        """The string that is hashed to find the coordinator: `group:topic id:partition`."""
         return f"{self.group_id}:{uuid_text(self.topic_id)}:{self.partition}"
 
     @classmethod
     def parse(cls, coordinator_key: str) -> SharePartitionKey:
-        """The key of such a text; a group's name may have colons. Raises ValueError."""
+        """Parse a coordinator key, whose group id may contain colons. Raises `ValueError`."""
         group_id, topic_id, partition = coordinator_key.rsplit(":", 2)
         if not group_id.strip():
             raise ValueError("the group id is empty")
@@ -38,21 +38,23 @@ class SharePartitionKey(NamedTuple):
 
 
 class StateBatch(NamedTuple):
-    """Neighbouring offsets, both ends included, that have fared alike."""
+    """An inclusive range of offsets that have the same delivery state and delivery count."""
 
     first_offset: int
     last_offset: int
     delivery_state: int
-    """0 available, 2 acknowledged, 4 archived."""
+    """The delivery state: 0 is available, 2 is acknowledged and 4 is archived."""
     delivery_count: int
 
 
 @dataclass(frozen=True, slots=True)
 class ShareState:
-    """All below `start_offset` is finished; `batches` are sorted, apart, and not below it.
+    """The stored state of one share partition.
 
-    `delivery_complete_count` counts the finished offsets from `start_offset` on (KIP-1226).
-    `update_count` updates have followed the snapshot, which is at `snapshot_offset` of the log.
+    All records before `start_offset` are finished. `batches` are sorted, do not overlap and start
+    at or after `start_offset`. `delivery_complete_count` is the number of finished records from
+    `start_offset` on (KIP-1226). The latest snapshot is at `snapshot_offset` in the log, and
+    `update_count` updates have followed it.
     """
 
     snapshot_epoch: int
@@ -68,7 +70,7 @@ class ShareState:
 
 
 def state_batches(structs: Iterable[Any]) -> list[StateBatch]:
-    """Those of a request, response or record: each has a class of its own for them."""
+    """Convert the state batches of a request, response or record to `StateBatch` tuples."""
     return [
         StateBatch(each.first_offset, each.last_offset, each.delivery_state, each.delivery_count)
         for each in structs
@@ -76,13 +78,13 @@ def state_batches(structs: Iterable[Any]) -> list[StateBatch]:
 
 
 def combine(batches: Iterable[StateBatch], start_offset: int) -> tuple[StateBatch, ...]:
-    """The batches in order, cut at `start_offset`, with equal neighbours joined.
+    """Sort the batches, drop offsets before `start_offset` and merge equal neighbours.
 
-    Where they overlap the higher delivery count wins, then the higher state. So neither the order
-    of writes nor a repeated one matters.
+    Where batches overlap, the higher delivery count wins, and then the higher state. The result
+    therefore does not depend on the order of writes or on duplicates.
     """
     ahead = sorted(batches, reverse=True)
-    covering: list[tuple[int, int, int]] = []  # a heap, the winner first
+    covering: list[tuple[int, int, int]] = []  # A heap with the winning batch first.
     combined: list[StateBatch] = []
     offset = start_offset
     while ahead or covering:

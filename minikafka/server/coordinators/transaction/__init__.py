@@ -1,9 +1,10 @@
-"""The transaction coordinator (KIP-98, KIP-890) of one partition of `__transaction_state`.
+"""The transaction coordinator (KIP-98, KIP-890), which stores its state in `__transaction_state`.
 
-`transaction` is what is known of one transactional id, and its record. `initialization`,
-`participation` and `ending` decide requests; `coordinator_shard` is what the runtime sees.
+`transaction` defines the state and record of one transactional id. `initialization`,
+`participation` and `ending` handle the requests, and `coordinator_shard` is the entry point for the
+runtime.
 
-Version 1 of the protocol is that of clients before Kafka 4.0: a producer keeps its epoch from one
-transaction to the next. With version 2 each end of a transaction raises it, so that what was sent
-for one can never become part of the next.
+Clients before Kafka 4.0 use transaction version 1, in which a producer keeps its epoch from one
+transaction to the next. In version 2 the epoch increases at the end of every transaction, so a
+delayed request can never become part of the next transaction.
 """

@@ -1,7 +1,7 @@
-"""The transaction coordinator of one partition of `__transaction_state`.
+"""The transaction coordinator for one partition of `__transaction_state`.
 
-Requests are decided by the modules beside it. Timeouts are looked for as long as there is a
-transaction that has not ended; who uses none pays for none.
+The shard delegates requests to the other modules of this package. It checks for timeouts only while
+a transaction is unfinished, so a broker without transactions runs no timer.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.state import MarkersToWrite
 
 ProducerOfTransaction = tuple[str, int, int]
-"""(transactional id, producer id, producer epoch)"""
+"""A transactional id, a producer id and a producer epoch."""
 
 _UNENDED = (
     TransactionState.ONGOING,
@@ -50,7 +50,7 @@ _UNENDED = (
 
 
 class TransactionCoordinatorShard:
-    """Owns the state; what the runtime calls is described in `runtime.interfaces`."""
+    """Holds the transactions of one partition and implements `interfaces.CoordinatorShard`."""
 
     __slots__ = ("_next_check_ms", "_unended", "state")
 
@@ -59,13 +59,13 @@ class TransactionCoordinatorShard:
     def __init__(self, rules: TransactionRules) -> None:
         self.state = TransactionsState(rules)
         self._unended: dict[str, None] = {}
-        # Loop time; meaningless without transactions that have not ended.
+        # The event loop time of the next timeout check. It is unused while no transaction is open.
         self._next_check_ms = 0
 
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Take in a record that is in the log."""
+        """Apply a transaction record or tombstone from the log."""
         key, value = record.key, record.value
         assert isinstance(key, TransactionLogKey)
         transactional_id, state = key.transactional_id, self.state
@@ -82,30 +82,30 @@ class TransactionCoordinatorShard:
             self._unended.pop(transactional_id, None)
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Nobody writes to this topic in a transaction."""
+        """Do nothing, because this topic has no transactional records."""
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """Nobody writes to this topic in a transaction."""
+        """Do nothing, because this topic has no transactional records."""
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Deciding changes nothing here."""
+        """Do nothing, because transactions change only when records are replayed."""
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """Look at once for markers that the coordinator before has not seen through."""
+        """Schedule an immediate check for markers that the previous coordinator did not finish."""
         self._next_check_ms = now.monotonic_ms
 
     def waiters(self) -> Iterator[Waiter]:
-        """No request waits here for others."""
+        """Return no waiters, because this shard never holds requests."""
         return iter(())
 
     # -- time -------------------------------------------------------------------------------------
 
     def next_deadline_ms(self) -> int | None:
-        """The next look for timeouts, while anything has not ended."""
+        """Return the time of the next timeout check, or None if all transactions are finished."""
         return self._next_check_ms if self._unended else None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Abort what has timed out, and see that whatever is ending gets its markers."""
+        """Abort timed-out transactions and request the markers of those that are ending."""
         if now.monotonic_ms < self._next_check_ms:
             return
         state = self.state
@@ -118,13 +118,13 @@ class TransactionCoordinatorShard:
         ending.abort_timed_out(state, self._unended, decision, now)
 
     def expirable(self) -> list[str]:
-        """All transactional ids."""
+        """Return all transactional ids."""
         return list(self.state.transactions)
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
     ) -> None:
-        """Forget ids that have not been used for `transactional.id.expiration.ms`."""
+        """Delete transactional ids that were unused for `transactional.id.expiration.ms`."""
         longest_ago_ms = now.wall_ms - self.state.rules.expiration_ms
         for transactional_id in self.expirable() if keys is None else keys:
             transaction = self.state.transactions.get(transactional_id)
@@ -138,17 +138,17 @@ class TransactionCoordinatorShard:
                 )
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Transactions do not look at topics."""
+        """Do nothing, because the shard caches no topic metadata."""
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Their partitions stay in the transactions; who writes the markers passes over them."""
+        """Do nothing. The sender of markers skips the partitions of deleted topics."""
 
     # -- requests ---------------------------------------------------------------------------------
 
     def init_producer_id(
         self, request: InitProducerIdRequest, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """InitProducerId with a transactional id."""
+        """Handle an InitProducerId request that has a transactional id."""
         initialization.init_producer_id(self.state, request, waiter, decision, now)
 
     def add_partitions(
@@ -159,7 +159,7 @@ class TransactionCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """AddPartitionsToTxn and AddOffsetsToTxn; the caller answers."""
+        """Add partitions to a transaction. The caller adds the response to the decision."""
         participation.add_partitions(
             self.state, *producer, partitions, client_version, decision, now
         )
@@ -167,7 +167,7 @@ class TransactionCoordinatorShard:
     def verify_partitions(
         self, producer: ProducerOfTransaction, partitions: frozenset[TopicPartition]
     ) -> frozenset[TopicPartition]:
-        """AddPartitionsToTxn that only asks: those that are not part of the transaction."""
+        """Return the partitions in `partitions` that are not part of the transaction."""
         return participation.verify_partitions(self.state, *producer, partitions)
 
     def end_transaction(
@@ -178,22 +178,22 @@ class TransactionCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """EndTxn."""
+        """Handle an EndTxn request."""
         ending.end_transaction(self.state, request, client_version, waiter, decision, now)
 
     def markers_written(
         self, markers: MarkersToWrite, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """Every partition has its marker; `waiter` hears when that is written down."""
+        """Record that all markers are written, and answer `waiter` once that is committed."""
         ending.markers_written(self.state, markers, decision, now)
         decision.answer(waiter, markers)
 
     def describe(self, transactional_id: str) -> describe_transactions.TransactionState:
-        """DescribeTransactions of one id."""
+        """Describe one transactional id for a DescribeTransactions request."""
         return descriptions.describe(self.state, transactional_id)
 
     def list_transactions(
         self, request: list_transactions.ListTransactionsRequest, wall_ms: int
     ) -> Iterator[list_transactions.TransactionState]:
-        """ListTransactions of this shard as it is when the first is taken."""
+        """List this shard's transactions as they are when the iteration starts."""
         return descriptions.list_matching(self.state, request, wall_ms)

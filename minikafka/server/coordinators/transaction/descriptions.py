@@ -1,4 +1,4 @@
-"""DescribeTransactions and ListTransactions (KIP-664, KIP-994, KIP-1152)."""
+"""Builds DescribeTransactions and ListTransactions entries (KIP-664, KIP-994, KIP-1152)."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.state import TransactionsState
 
 STATES = frozenset(state.label for state in TransactionState) | {"Dead", "PrepareEpochFence"}
-"""Every state that a filter may name; Kafka's coordinator has two that are never seen."""
+"""The state names that a filter may use, including two that only Kafka's coordinator defines."""
 
 
 def describe(
     state: TransactionsState, transactional_id: str
 ) -> describe_transactions.TransactionState:
-    """One transactional id; TRANSACTIONAL_ID_NOT_FOUND stands in the answer."""
+    """Describe a transactional id. An unknown id gets an entry with TRANSACTIONAL_ID_NOT_FOUND."""
     transaction = state.transactions.get(transactional_id)
     if transaction is None:
         return describe_transactions.TransactionState(
@@ -44,7 +44,10 @@ def list_matching(
     request: list_transactions.ListTransactionsRequest,
     wall_ms: int,
 ) -> Iterator[list_transactions.TransactionState]:
-    """Every transactional id that passes the filters but the pattern; empty ones let all pass."""
+    """Yield the transactions that match the state, producer id and duration filters.
+
+    An empty filter matches everything. The caller applies the pattern filter.
+    """
     longer_than_ms = request.duration_filter
     for transactional_id, transaction in state.transactions.copy().items():
         label = transaction.state.label

@@ -1,7 +1,7 @@
-"""How transactions end: by their producer (EndTxn), by a newer one, by their timeout.
+"""Commits and aborts transactions, on EndTxn, on fencing by a new producer or on a timeout.
 
-The end is written first (PrepareCommit, PrepareAbort) and cannot be taken back. Then every
-partition gets its marker, and when all have theirs the transaction is complete.
+The coordinator first writes the outcome (PrepareCommit or PrepareAbort), which is then final. Next
+it sends a marker to every partition. The transaction is complete when all markers are written.
 """
 
 from __future__ import annotations
@@ -35,10 +35,11 @@ def end_transaction(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Commit or abort, for a client of this version of the protocol (1, 2).
+    """Commit or abort a transaction for a client that uses transaction version 1 or 2.
 
-    With version 2 the answer has the producer's next epoch, or its next id. Raises KafkaError 14,
-    48, 49, 51, 90.
+    In version 2 the response contains the producer's next id and epoch. Raises
+    COORDINATOR_LOAD_IN_PROGRESS, INVALID_TXN_STATE, INVALID_PRODUCER_ID_MAPPING,
+    CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
     transaction = state.transactions.get(request.transactional_id)
     if transaction is None:
@@ -64,10 +65,10 @@ def end_transaction(
 
 
 def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
-    """Whether this request ends the transaction; False: it is a repeated one. Raises KafkaError.
+    """Validate a version 1 EndTxn. Return True if it is new and False if it is a retry.
 
-    A late one does end the *next* transaction, for the epoch is the same: that is what version 2
-    was made for.
+    A delayed request can end the *next* transaction, because the epoch has not changed. Version 2
+    was designed to prevent that.
     """
     if transaction.producer_id != request.producer_id:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
@@ -80,7 +81,10 @@ def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
 
 
 def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
-    """The same where every end raises the epoch, so that a repeated request is known by its own."""
+    """Validate a version 2 EndTxn. Return True if it is new and False if it is a retry.
+
+    Every EndTxn increases the epoch, so a retry is recognized by its older epoch.
+    """
     is_former_producer = (
         transaction.producer_id != request.producer_id == transaction.previous_producer_id
         and request.producer_epoch == LAST_USABLE_EPOCH
@@ -89,7 +93,7 @@ def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
     is_repeated = is_former_producer or transaction.producer_epoch == request.producer_epoch + 1
     producer = request.producer_id, request.producer_epoch
     if transaction.is_ending and producer == _following_producer(transaction):
-        # The end of the next transaction, which has been quicker than the markers of this one.
+        # This request ends the next transaction, but the current one's markers are not written yet.
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
     if transaction.producer_id != request.producer_id and not is_former_producer:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
@@ -100,11 +104,15 @@ def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
         raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if transaction.state != TransactionState.ONGOING and request.committed:
         raise KafkaError(ErrorCode.INVALID_TXN_STATE)
-    return True  # An abort may end a transaction that nothing was written to.
+    return True  # A transaction without any writes can still be aborted.
 
 
 def _check_outcome(transaction: Transaction, request: EndTxnRequest) -> None:
-    """Let a repeated request pass if it asks for what has happened. Raises KafkaError 48, 51."""
+    """Accept a retried EndTxn if the transaction completed with the requested outcome.
+
+    Raises CONCURRENT_TRANSACTIONS while its markers are being written, and INVALID_TXN_STATE
+    otherwise.
+    """
     prepared = _PREPARE[request.committed]
     if transaction.state == prepared:
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
@@ -115,7 +123,7 @@ def _check_outcome(transaction: Transaction, request: EndTxnRequest) -> None:
 def abort_and_fence(
     state: TransactionsState, transactional_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Abort an open transaction over its producer's head, who cannot go on with its epoch."""
+    """Abort an open transaction and increase the epoch, which fences its producer."""
     transaction = state.transactions[transactional_id]
     version = state.rules.transaction_version()
     if version < 2:
@@ -127,7 +135,7 @@ def abort_and_fence(
 def abort_timed_out(
     state: TransactionsState, unended: Iterable[str], decision: Decision, now: CurrentTime
 ) -> None:
-    """Abort every transaction that began longer ago than its timeout allows."""
+    """Abort every ongoing transaction that has exceeded its timeout."""
     for transactional_id in unended:
         transaction = state.transactions[transactional_id]
         if (
@@ -137,8 +145,8 @@ def abort_timed_out(
             try:
                 abort_and_fence(state, transactional_id, decision, now)
             except KafkaError as error:
-                # Its last epoch needs a new producer id, and the broker is still asking the
-                # controller for some. Nothing was decided, so the next check tries again.
+                # The epochs are exhausted and the broker has no new producer id yet. Nothing has
+                # changed, so the next check tries again.
                 if error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
                     raise
             else:
@@ -159,7 +167,7 @@ def _prepare(
     decision: Decision,
     now: CurrentTime,
 ) -> Transaction:
-    """Write how the transaction ends; its markers follow once that is committed."""
+    """Record the transaction's outcome. The markers are sent once that record is committed."""
     next_producer_id = NO_PRODUCER_ID
     epoch = transaction.producer_epoch
     if client_version >= 2:
@@ -182,7 +190,7 @@ def _prepare(
 
 
 def markers_of(transactional_id: str, transaction: Transaction) -> MarkersToWrite:
-    """The markers of a transaction that is ending."""
+    """Return the markers to write for a transaction in PrepareCommit or PrepareAbort."""
     return MarkersToWrite(
         transactional_id=transactional_id,
         producer_id=transaction.producer_id,
@@ -197,7 +205,7 @@ def markers_of(transactional_id: str, transaction: Transaction) -> MarkersToWrit
 def markers_written(
     state: TransactionsState, markers: MarkersToWrite, decision: Decision, now: CurrentTime
 ) -> None:
-    """Every partition has its marker: the transaction is complete, if nobody has said so before."""
+    """Mark a transaction as complete after all markers are written. Duplicate calls do nothing."""
     transaction = state.transactions.get(markers.transactional_id)
     if (
         transaction is None
@@ -217,7 +225,7 @@ def markers_written(
 
 
 def _following_producer(transaction: Transaction) -> tuple[int, int]:
-    """(producer id, epoch) of the next transaction."""
+    """Return the producer id and epoch that the next transaction will use."""
     if transaction.next_producer_id != NO_PRODUCER_ID:
         return transaction.next_producer_id, 0
     return transaction.producer_id, transaction.producer_epoch

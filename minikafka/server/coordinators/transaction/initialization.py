@@ -1,4 +1,4 @@
-"""InitProducerId with a transactional id: one producer at a time (KIP-98), resumable (KIP-360)."""
+"""InitProducerId for transactional producers, with fencing (KIP-98) and epoch bumps (KIP-360)."""
 
 from __future__ import annotations
 
@@ -26,10 +26,11 @@ def init_producer_id(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Answer with the producer's id and next epoch; whoever had the one before is fenced.
+    """Respond with the producer's id and next epoch, which fences the previous producer.
 
-    A transaction that is open is aborted first, and the answer is CONCURRENT_TRANSACTIONS: clients
-    ask again. Raises KafkaError 14, 50, 51, 90.
+    If a transaction is open, it is aborted first and the response is CONCURRENT_TRANSACTIONS, which
+    clients retry. Raises COORDINATOR_LOAD_IN_PROGRESS, INVALID_TRANSACTION_TIMEOUT,
+    CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
     transactional_id = request.transactional_id
     assert transactional_id, "checked with the request"
@@ -52,7 +53,7 @@ def init_producer_id(
             return
     present = transaction
     following = _next_epoch(state, transactional_id, present, request) or present
-    # As in Kafka, a repeated request also forgets the id that was replaced before it.
+    # As in Kafka, even a retried request overwrites the previous producer id.
     transaction = following._replace(previous_producer_id=present.producer_id)
     if transaction != present or transaction.state != TransactionState.EMPTY:
         empty = transaction._replace(
@@ -75,7 +76,7 @@ def init_producer_id(
 
 
 def _check_producer(transaction: Transaction, request: InitProducerIdRequest) -> None:
-    """Whether the producer that the request names, if any, may be the one of this id."""
+    """Raise PRODUCER_FENCED if the request's producer id does not own the transactional id."""
     is_former = (
         request.producer_id == transaction.previous_producer_id
         and request.producer_epoch >= LAST_USABLE_EPOCH
@@ -90,9 +91,10 @@ def _next_epoch(
     transaction: Transaction,
     request: InitProducerIdRequest,
 ) -> Transaction | None:
-    """The producer with its next epoch, or with a new id where there is none left.
+    """Return the transaction with the next epoch, or with a new producer id if epochs ran out.
 
-    None for a repeated request: what it asks for has happened. Raises KafkaError 14, 90.
+    Return None for a retry of a request that has already been applied. Raises
+    COORDINATOR_LOAD_IN_PROGRESS or PRODUCER_FENCED.
     """
     epoch, expected = transaction.producer_epoch, request.producer_epoch
     if epoch == NO_PRODUCER_EPOCH:

@@ -1,4 +1,4 @@
-"""Which partitions are part of a transaction: they are added, or verified (KIP-890)."""
+"""Adds partitions to a transaction, and verifies that partitions were added (KIP-890)."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ def add_partitions(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Make `partitions` part of the transaction; the first ones begin it.
+    """Add partitions to a transaction, starting the transaction if necessary.
 
-    Raises KafkaError 49, 51, 90.
+    Raises INVALID_PRODUCER_ID_MAPPING, CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
     transaction = _of_producer(state, transactional_id, producer_id, producer_epoch)
     is_ongoing = transaction.state == TransactionState.ONGOING
@@ -44,7 +44,10 @@ def verify_partitions(
     producer_epoch: int,
     partitions: frozenset[TopicPartition],
 ) -> frozenset[TopicPartition]:
-    """Those of `partitions` that are not part of the transaction. Raises KafkaError 49, 51, 90."""
+    """Return the partitions in `partitions` that are not part of the transaction.
+
+    Raises INVALID_PRODUCER_ID_MAPPING, CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
+    """
     transaction = _of_producer(state, transactional_id, producer_id, producer_epoch)
     return partitions - transaction.partitions
 
@@ -52,7 +55,7 @@ def verify_partitions(
 def _of_producer(
     state: TransactionsState, transactional_id: str, producer_id: int, producer_epoch: int
 ) -> Transaction:
-    """The transaction of this very producer, unless it is ending."""
+    """Return the transaction after checking that this producer owns it and it is not ending."""
     transaction = state.transactions.get(transactional_id)
     if transaction is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)

@@ -1,4 +1,4 @@
-"""What a shard of the transaction coordinator keeps."""
+"""The state and settings of one transaction coordinator shard."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from minikafka.server.coordinators.transaction.transaction import (
 
 
 class MarkersToWrite(NamedTuple):
-    """The end of a transaction, for every partition in it.
+    """An instruction to write a commit or abort marker to every partition of a transaction.
 
-    With version 1 only `prepared_ms` tells two transactions of a producer apart.
+    In transaction version 1, only `prepared_ms` distinguishes two transactions of the same
+    producer.
     """
 
     transactional_id: str
@@ -30,11 +31,12 @@ class MarkersToWrite(NamedTuple):
 
 
 class TransactionRules(NamedTuple):
-    """Settings of the coordinator, and what it needs of its broker.
+    """The transaction coordinator's settings and its callbacks into the broker.
 
-    `transaction_version` is the finalized level of that feature. `new_producer_id` raises
-    KafkaError 14 while the broker has none. `markers` is given a `MarkersToWrite` once the end of a
-    transaction is committed, and again at each look for timeouts until `markers_written`.
+    `transaction_version` returns the finalized level of that feature. `new_producer_id` raises
+    COORDINATOR_LOAD_IN_PROGRESS while the broker has no ids. `markers` receives a `MarkersToWrite`
+    once a transaction's outcome is committed, and again at every timeout check until
+    `markers_written` is called.
     """
 
     max_timeout_ms: int
@@ -46,11 +48,11 @@ class TransactionRules(NamedTuple):
 
 
 class TransactionsState:
-    """Transactions by transactional id; changed by `replay`, but for `previous_epochs`.
+    """The transactions of one shard by transactional id. Only `replay` changes `transactions`.
 
-    `previous_epochs`: the epoch that a producer had before its present one, where it may ask for
-    that again: its request was answered, and the answer may be lost. As in Kafka this is forgotten
-    when the coordinator moves.
+    `previous_epochs` stores the epoch that each producer had before its current one, so that the
+    producer can retry a request whose response was lost. As in Kafka, this is kept only in memory
+    and is lost when the coordinator moves.
     """
 
     __slots__ = ("previous_epochs", "rules", "transactions")
@@ -61,15 +63,15 @@ class TransactionsState:
         self.previous_epochs: dict[str, dict[int, int]] = {}
 
     def previous_epoch(self, transactional_id: str) -> int:
-        """The epoch that the present one may be asked for with, -1 if there is none."""
+        """Return the epoch that a retried request may use instead of the current one, or -1."""
         epochs = self.previous_epochs.get(transactional_id)
         if epochs is None:
             return NO_PRODUCER_EPOCH
         return epochs.get(self.transactions[transactional_id].producer_epoch, NO_PRODUCER_EPOCH)
 
     def remember_epoch(self, transactional_id: str, previous: int, epoch: int) -> None:
-        """`epoch` follows `previous`, or nothing (-1): whoever had the id before is fenced."""
-        # The present epoch keeps its entry, because the write of the next one may be refused.
+        """Remember that `epoch` replaces `previous`. If `previous` is -1, no retry is allowed."""
+        # Keep the current epoch's entry, because the append of the new epoch may fail.
         present = self.transactions[transactional_id].producer_epoch
         self.previous_epochs[transactional_id] = {
             present: self.previous_epoch(transactional_id),
@@ -79,10 +81,10 @@ class TransactionsState:
     def write(
         self, decision: Decision, transactional_id: str, transaction: Transaction, now: CurrentTime
     ) -> Transaction:
-        """Have `transaction` follow what was true before; returns it as it is written."""
+        """Add a record of the transaction's new state and return that state as recorded."""
         transaction = transaction._replace(updated_ms=now.wall_ms)
         version = min(self.rules.transaction_version(), 1)
-        if version == 0:  # The record has no place for it: nobody shall know more than the log.
+        if version == 0:  # Version 0 records lack this field, and memory must match the log.
             transaction = transaction._replace(client_version=0)
         decision.records.append(to_record(transactional_id, transaction, version))
         return transaction

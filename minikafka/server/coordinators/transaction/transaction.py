@@ -1,4 +1,4 @@
-"""One transactional id: its producer, its transaction, and the record that says so."""
+"""The state of one transactional id, and its conversion to and from a log record."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1
 EPOCH_MAX = 32767
 LAST_USABLE_EPOCH = EPOCH_MAX - 1
-"""The highest epoch that a producer is given; the one above it is for its last markers."""
+"""The highest epoch that a producer receives. `EPOCH_MAX` is reserved for its final markers."""
 
 
 class TransactionState(IntEnum):
-    """As it is stored; `label` is what tools show."""
+    """The states of a transaction. The values are those stored in the log."""
 
     EMPTY = 0
     ONGOING = 1
@@ -32,16 +32,16 @@ class TransactionState(IntEnum):
 
     @property
     def label(self) -> str:
-        """`PrepareCommit` for PREPARE_COMMIT."""
+        """The name that admin tools show, such as `PrepareCommit` for PREPARE_COMMIT."""
         return self.name.title().replace("_", "")
 
 
 class Transaction(NamedTuple):
-    """What the log says of a transactional id.
+    """The stored state of one transactional id.
 
-    `client_version` is the protocol version of the client that began the transaction.
-    `next_producer_id` replaces `producer_id` when the transaction that uses up its epochs is
-    complete. Times are wall ms, -1 for none.
+    `client_version` is the transaction version of the client that started the transaction. When the
+    epochs are exhausted, `next_producer_id` replaces `producer_id` as the transaction completes.
+    Times are wall clock milliseconds, or -1 if unset.
     """
 
     producer_id: int = NO_PRODUCER_ID
@@ -57,19 +57,19 @@ class Transaction(NamedTuple):
 
     @property
     def is_ending(self) -> bool:
-        """Whether markers are being written."""
+        """Whether the outcome is decided and the markers are still being written."""
         return self.state in (TransactionState.PREPARE_COMMIT, TransactionState.PREPARE_ABORT)
 
     @property
     def is_epoch_exhausted(self) -> bool:
-        """Whether the producer cannot be given another epoch."""
+        """Whether the producer has reached its last usable epoch."""
         return self.producer_epoch >= LAST_USABLE_EPOCH
 
 
 def to_record(
     transactional_id: str, transaction: Transaction | None, version: int
 ) -> CoordinatorRecord:
-    """The record that makes `transaction` true; None for an id that is forgotten."""
+    """Build the record that stores `transaction`, or a tombstone if `transaction` is None."""
     key = TransactionLogKey(transactional_id=transactional_id)
     if transaction is None:
         return CoordinatorRecord(key, None)
@@ -91,14 +91,14 @@ def to_record(
         transaction_start_timestamp_ms=transaction.started_ms,
         client_transaction_version=transaction.client_version,
     )
-    if version == 0:  # has no place for these
+    if version == 0:  # Version 0 lacks these fields.
         value.previous_producer_id = value.next_producer_id = NO_PRODUCER_ID
         value.client_transaction_version = 0
     return CoordinatorRecord(key, value, version)
 
 
 def from_record(value: TransactionLogValue) -> Transaction:
-    """What a record says."""
+    """Return the transaction stored in a record."""
     return Transaction(
         producer_id=value.producer_id,
         producer_epoch=value.producer_epoch,
@@ -118,7 +118,7 @@ def from_record(value: TransactionLogValue) -> Transaction:
 
 
 def by_topic(partitions: frozenset[TopicPartition]) -> dict[str, list[int]]:
-    """Topic -> indexes, both ascending."""
+    """Group partition indexes by topic, with both topics and indexes sorted."""
     topics: dict[str, list[int]] = {}
     for topic, index in sorted(partitions):
         topics.setdefault(topic, []).append(index)

@@ -1,6 +1,7 @@
-"""Server-side assignors: `uniform` and `range` of consumer groups, `simple` of share groups,
-`sticky` of streams groups.
+"""The server-side assignors, which distribute partitions or tasks among group members.
 
-Each is a function `assign` from the members with what they have to the next target assignment.
-Equal input gives equal output, whatever the order of the members.
+Consumer groups use `uniform` or `range`, share groups use `simple`, and streams groups use
+`sticky`. Each module has an `assign` function that computes the next target assignment from the
+members and their previous targets. The result is deterministic and does not depend on the order of
+the members.
 """

@@ -1,4 +1,4 @@
-"""Finds the member that has least so far, for assignors that hand out one thing after another."""
+"""Finds the least loaded member, for assignors that assign one item at a time."""
 
 from __future__ import annotations
 
@@ -7,15 +7,18 @@ from heapq import heapify, heappop, heappush
 
 
 class LeastLoaded:
-    """Owns the members' loads. Among equals, the one that was named first is taken."""
+    """A heap of members ordered by load. Ties go to the member that was listed first."""
 
     def __init__(self, loads: Iterable[tuple[str, int]]) -> None:
-        """`loads` are (member id, how much it has)."""
+        """`loads` contains pairs of a member id and that member's initial load."""
         self._heap = [(load, rank, member_id) for rank, (member_id, load) in enumerate(loads)]
         heapify(self._heap)
 
     def take(self, fits: Callable[[str], bool] = lambda _: True) -> str:
-        """The least loaded member that `fits`, which has one more from now on. One must fit."""
+        """Return the least loaded member for which `fits` is true, and add one to its load.
+
+        At least one member must fit.
+        """
         passed = []
         while not fits(self._heap[0][2]):
             passed.append(heappop(self._heap))

@@ -1,4 +1,4 @@
-"""What assignors are given, and what they answer."""
+"""The input and output types of the assignors."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from uuid import UUID
 
 
 class Subscriber(NamedTuple):
-    """A member: its topics, by id, and its partitions in the target assignment so far."""
+    """A group member with its subscribed topic ids and its previous target assignment."""
 
     member_id: str
     instance_id: str | None
@@ -18,9 +18,9 @@ class Subscriber(NamedTuple):
 
 
 class SubscribedTopic(NamedTuple):
-    """A topic that somebody subscribes to, with the racks of each partition's replicas.
+    """A subscribed topic's partition count and the racks of each partition's replicas.
 
-    `racks` may be empty: nobody knows, or no member tells its own.
+    `racks` is empty if the racks are unknown or no member has a rack id.
     """
 
     partition_count: int
@@ -29,4 +29,4 @@ class SubscribedTopic(NamedTuple):
 
 TopicPartitions: TypeAlias = dict[UUID, list[int]]
 Assignment: TypeAlias = dict[str, TopicPartitions]
-"""Member id -> its partitions, in ascending order; every member is in it."""
+"""The sorted partitions of each member, by member id. Every member has an entry."""

@@ -1,7 +1,7 @@
-"""`range`: each topic is cut into contiguous pieces, one for each subscriber, from scratch.
+"""The `range` assignor, which gives each subscriber a contiguous range of a topic's partitions.
 
-Topics with as many partitions and the same subscribers are cut alike, so a member gets the same
-partitions of each: joins by key work within one member.
+The previous assignment is ignored. Topics with the same partition count and subscribers are split
+identically, so a member gets the same partition numbers of each and can join them by key.
 """
 
 from __future__ import annotations
@@ -19,8 +19,11 @@ NAME = "range"
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, SubscribedTopic]) -> Assignment:
-    """Static members come first, by instance id, then dynamic ones by member id; the first ones of
-    a topic get one partition more where it does not divide evenly."""
+    """Split each topic's partitions into contiguous ranges, one per subscriber.
+
+    Static members come first, sorted by instance id, followed by dynamic members, sorted by member
+    id. If the partitions do not divide evenly, the first members get one extra.
+    """
     assignment: Assignment = {subscriber.member_id: {} for subscriber in subscribers}
     members_by_topic: dict[UUID, list[str]] = {}
     for subscriber in sorted(subscribers, key=_order):

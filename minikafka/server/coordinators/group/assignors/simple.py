@@ -1,8 +1,8 @@
-"""`simple`, the assignor of share groups (KIP-932): every member reads, every partition is read.
+"""The `simple` assignor of share groups (KIP-932), which can give a partition several readers.
 
-Where all members subscribe to the same topics, each partition has as few readers as will give every
-member one, nobody has two partitions more than another, and members keep what they can. Where they
-do not, the same holds for each topic among its subscribers.
+If all members subscribe to the same topics, each partition gets the fewest readers that leave no
+member idle. The members' partition counts differ by at most one, and members keep their previous
+partitions where possible. If subscriptions differ, the same rules apply to each topic separately.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Partition: TypeAlias = tuple[UUID, int]
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int]]) -> Assignment:
-    """Spread the partitions that `topics` lists."""
+    """Distribute the partitions listed in `topics` among the subscribers."""
     members = sorted(subscribers, key=lambda member: member.member_id)
     wanted = {each.member_id: frozenset(topics.keys() & set(each.topic_ids)) for each in members}
     readers = [member for member in members if wanted[member.member_id]]
@@ -44,7 +44,7 @@ def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int
 def _spread(
     members: Sequence[Subscriber], topic_ids: Sequence[UUID], partitions: Sequence[Partition]
 ) -> dict[Partition, list[str]]:
-    """The readers of each partition."""
+    """Choose the members that read each partition, and return their ids by partition."""
     if not partitions:
         return {}
     reader_count = -(-len(members) // len(partitions))

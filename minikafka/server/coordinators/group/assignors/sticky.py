@@ -1,8 +1,9 @@
-"""`sticky`, the assignor of streams groups (KIP-1071): tasks stay where their state is.
+"""The `sticky` assignor of streams groups (KIP-1071), which keeps tasks near their state.
 
-No member has two active tasks more than another. Within its share a member keeps its tasks, and
-gets those of which it has a standby; the rest goes to the least loaded processes. A task with a
-changelog has its standbys in other processes, one in each, as far as there are enough of them.
+The members' counts of active tasks differ by at most one. Up to its quota, a member keeps its
+active tasks and then takes tasks for which it has a standby. The remaining tasks go to the least
+loaded processes. The standbys of a task with a changelog are placed in other processes, one per
+process, as far as there are enough processes.
 """
 
 from __future__ import annotations
@@ -14,11 +15,12 @@ from typing import NamedTuple, TypeAlias
 from minikafka.server.coordinators.group.assignors.least_loaded import LeastLoaded
 
 Task: TypeAlias = tuple[int, str]
-"""(partition, subtopology id): who keeps its first ones keeps some of every subtopology."""
+"""A partition and a subtopology id. The partition is first, so sorting interleaves subtopologies.
+"""
 
 
 class StreamThread(NamedTuple):
-    """A member with its tasks."""
+    """A member of a streams group with its active and standby tasks."""
 
     process_id: str
     active: list[Task]
@@ -26,13 +28,13 @@ class StreamThread(NamedTuple):
 
 
 Threads: TypeAlias = Mapping[str, StreamThread]
-"""By member id."""
+"""The members of a streams group by member id."""
 
 
 def assign(
     members: Threads, tasks: Collection[Task], stateful: Collection[Task], standby_count: int
 ) -> Threads:
-    """From the target assignment so far to the next; `stateful` are the tasks with a changelog."""
+    """Compute the next target assignment. `stateful` lists the tasks that have a changelog."""
     before = dict(sorted(members.items()))
     after = {member_id: StreamThread(each.process_id, [], []) for member_id, each in before.items()}
     if after:
@@ -53,7 +55,7 @@ def _assign_active(before: Threads, after: Threads, tasks: Sequence[Task]) -> No
                 active.append(task)
                 del free[task]
     least_loaded = LeastLoaded(_loads(after))
-    for task in sorted(free, key=lambda task: task[::-1]):  # one subtopology after the other
+    for task in sorted(free, key=lambda task: task[::-1]):  # Sort by subtopology.
         after[least_loaded.take()].active.append(task)
 
 
@@ -85,8 +87,11 @@ def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wan
 
 
 def _loads(members: Threads) -> Iterable[tuple[str, int]]:
-    """Each member's number of tasks; processes take turns, by the share of their members that has
-    been named, the most loaded ones first."""
+    """Return each member's task count, in the order in which ties are broken.
+
+    The order interleaves the processes in proportion to their size. Within a process, the most
+    loaded members come first.
+    """
     loads = {key: len(each.active) + len(each.standby) for key, each in members.items()}
     sizes = Counter(each.process_id for each in members.values())
     named: Counter[str] = Counter()

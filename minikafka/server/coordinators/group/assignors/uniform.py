@@ -1,8 +1,8 @@
-"""`uniform`, the default: as many partitions for everybody as can be, and as few of them moved.
+"""The default `uniform` assignor, which balances partitions while moving as few as possible.
 
-Where all members subscribe to the same topics, nobody has two partitions more than another one.
-Where they do not, none of a member's partitions could go to one who has two fewer. Of what is free
-anyway a member gets what has a replica in its rack, if it can be had.
+If all members subscribe to the same topics, their partition counts differ by at most one.
+Otherwise, no partition could move to a subscriber that has two fewer partitions than its owner.
+When it distributes unassigned partitions, the assignor prefers a member in the rack of a replica.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Topics: TypeAlias = Mapping[UUID, SubscribedTopic]
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Topics) -> Assignment:
-    """Spread the partitions of `topics` evenly; a topic that is not in there has none."""
+    """Distribute the partitions of `topics` evenly, ignoring subscriptions to other topics."""
     members = sorted(subscribers, key=lambda subscriber: subscriber.member_id)
     wanted = [frozenset(topics.keys() & set(member.topic_ids)) for member in members]
     if not members or not any(wanted):
@@ -48,7 +48,7 @@ def _by_topic(partitions: list[Partition]) -> dict[UUID, list[int]]:
 
 
 def _present(member: Subscriber, topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partition]:
-    """What a member has and may keep, the lowest partitions first."""
+    """Yield the member's previous partitions that it may still keep, in ascending order."""
     for topic_id in sorted(member.assigned.keys() & wanted):
         for index in sorted(member.assigned[topic_id]):
             if index < topics[topic_id].partition_count:
@@ -61,13 +61,17 @@ def _all_partitions(topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partiti
             yield topic_id, index
 
 
-# -- everybody wants the same ---------------------------------------------------------------------
+# -- identical subscriptions ----------------------------------------------------------------------
 
 
 def _assign_alike(
     members: Sequence[Subscriber], topics: Topics, wanted: frozenset[UUID]
 ) -> list[list[Partition]]:
-    """Keep up to the quota, the odd partitions with whoever has them, and fill up with the rest."""
+    """Assign partitions to members that all subscribe to the same topics.
+
+    Each member keeps its previous partitions up to its quota, or one more if the count does not
+    divide evenly. The unassigned partitions then fill up the remaining quotas.
+    """
     free = dict.fromkeys(_all_partitions(topics, wanted))
     quota, odd_count = divmod(len(free), len(members))
     owned: list[list[Partition]] = []
@@ -75,7 +79,7 @@ def _assign_alike(
         kept: list[Partition] = []
         for partition in _present(member, topics, wanted):
             if partition not in free:
-                continue  # somebody before has it, too
+                continue  # An earlier member has already kept it.
             if len(kept) == quota:
                 if not odd_count:
                     break
@@ -105,7 +109,7 @@ def _fill_by_rack(
     free: dict[Partition, None],
     quota: int,
 ) -> None:
-    """Give members, up to the quota, what is free and has a replica in their rack."""
+    """Fill each member's quota with unassigned partitions that have a replica in its rack."""
     by_rack: dict[str, list[Partition]] = {}
     for partition in reversed(free):
         racks = topics[partition[0]].racks
@@ -120,11 +124,11 @@ def _fill_by_rack(
                 kept.append(partition)
 
 
-# -- members want different topics ----------------------------------------------------------------
+# -- different subscriptions ----------------------------------------------------------------------
 
 
 class _Unlike:
-    """Members by their number; what each has, and who may have what."""
+    """Assigns partitions to members with different subscriptions, tracking members by index."""
 
     def __init__(
         self, members: Sequence[Subscriber], topics: Topics, wanted: Sequence[frozenset[UUID]]
@@ -143,8 +147,8 @@ class _Unlike:
                     self._give(number, *partition)
 
     def assign(self) -> list[list[Partition]]:
-        """Hand out what nobody has, then move what is too much."""
-        # Topics that few may have come first: there is least choice.
+        """Distribute the unassigned partitions and then even out the members' loads."""
+        # Topics with few subscribers come first, because they leave the least choice.
         topic_ids = sorted(self._subscribers, key=lambda each: (len(self._subscribers[each]), each))
         for topic_id in topic_ids:
             self._hand_out(topic_id)
@@ -160,7 +164,7 @@ class _Unlike:
         self._loads[number] += 1
 
     def _hand_out(self, topic_id: UUID) -> None:
-        """Give the free partitions of a topic to whoever has the fewest of all."""
+        """Give each unassigned partition of a topic to its least loaded subscriber."""
         loads = [(self._loads[number], number) for number in self._subscribers[topic_id]]
         heapify(loads)
         for index in range(self._topics[topic_id].partition_count):
@@ -170,9 +174,10 @@ class _Unlike:
                 heapreplace(loads, (load + 1, number))
 
     def _level(self, topic_id: UUID) -> bool:
-        """Move partitions of a topic from who has most to who has least; whether any was.
+        """Move a topic's partitions from the most to the least loaded subscribers.
 
-        Each move makes the sum of the squares of all loads smaller, so there is an end.
+        Return whether any partition moved. The loop terminates because each move reduces the sum of
+        the squared loads.
         """
         loads, subscribers = self._loads, self._subscribers[topic_id]
         moved = False

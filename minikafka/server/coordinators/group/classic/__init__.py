@@ -1,6 +1,6 @@
-"""Groups of the classic protocol, in which a member makes the assignment.
+"""Groups that use the classic protocol, in which one member computes the assignment.
 
-`group` and `member` are the state; the other modules decide requests. What survives a broker is in
-the log: the members and assignments of the last synced generation. A rebalance in progress is in
-memory only: when the coordinator moves, clients join again.
+`group` and `member` hold the state, and the other modules handle requests. The log stores the
+members and assignments of the last completed generation. A rebalance in progress exists only in
+memory, so clients rejoin if the coordinator moves.
 """

@@ -1,11 +1,11 @@
-"""A classic group: members, generation, protocol, leader, and the state it is in.
+"""The state of a classic group: its members, generation, protocol and leader.
 
-    Empty               no members; offsets may be kept
-    PreparingRebalance  members are called to join; ends when all have, or the time is over
-    CompletingRebalance a generation has begun; its leader owes the assignment
-    Stable              everybody has an assignment
+    Empty                The group has no members but may have offsets.
+    PreparingRebalance   The coordinator waits until all members rejoin or time out.
+    CompletingRebalance  The coordinator waits for the leader to send the assignment.
+    Stable               Every member has an assignment.
 
-A generation is one agreement on who takes part. Each rebalance begins the next.
+A generation is the set of members that results from one rebalance.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ CONSUMER_PROTOCOL_TYPE = "consumer"
 
 
 class GroupState(Enum):
-    """The state of a group, by the name that clients are told."""
+    """The states of a classic group. The values are the names that clients see."""
 
     EMPTY = "Empty"
     PREPARING_REBALANCE = "PreparingRebalance"
@@ -35,7 +35,7 @@ class GroupState(Enum):
 
 
 class ClassicGroup:
-    """The state of one group. `timestamp` (wall ms) is when it came into its state."""
+    """A classic group. `timestamp` is the wall clock time of its last state change, in ms."""
 
     __slots__ = (
         "_supporters",
@@ -67,45 +67,45 @@ class ClassicGroup:
         self.leader: str | None = None
         self.members: dict[str, Member] = {}
         self.static_members: dict[str, str] = {}
-        """Member id by instance id."""
+        """The member id of each static member, by instance id."""
         self.pending_join_members: dict[str, None] = {}
-        """Member ids given out with MEMBER_ID_REQUIRED and not joined with yet (KIP-394)."""
+        """Member ids that were returned with MEMBER_ID_REQUIRED and have not joined (KIP-394)."""
         self.pending_sync_members: dict[str, None] = {}
-        """Members of this generation whose SyncGroup has not come yet."""
+        """The members of this generation that have not sent SyncGroup yet."""
         self.joined_count = 0
         self.is_initial_rebalance = False
         self.new_member_added = False
         self.remaining_delay_ms = 0
-        """How much longer a new group may wait because somebody came."""
+        """The time by which new members can still extend the initial rebalance delay."""
         self._supporters: dict[str, int] = {}
         self._topics: frozenset[str] | None = frozenset()
 
     # -- states -----------------------------------------------------------------------------------
 
     def enter(self, state: GroupState, wall_ms: int) -> None:
-        """Go to `state`."""
+        """Change the group's state and record the time of the change."""
         self.state = state
         self.timestamp = wall_ms
 
     @property
     def is_preparing(self) -> bool:
-        """Whether members are being called to join."""
+        """Whether the coordinator is waiting for the members to rejoin."""
         return self.state is GroupState.PREPARING_REBALANCE
 
     @property
     def has_all_members_joined(self) -> bool:
-        """Whether each known member has a JoinGroup parked, and nobody else is on the way."""
+        """Whether every member has a pending JoinGroup and no new member is about to join."""
         return self.joined_count == len(self.members) and not self.pending_join_members
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """How long the slowest member may take to join."""
+        """The longest rebalance timeout of any member."""
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     # -- members ----------------------------------------------------------------------------------
 
     def add(self, member: Member, protocol_type: str) -> None:
-        """Take a member in; the first one leads and decides the protocol type."""
+        """Add a member. The first member becomes the leader and sets the protocol type."""
         if not self.members:
             self.protocol_type = protocol_type
         if self.leader is None:
@@ -117,7 +117,7 @@ class ClassicGroup:
         self._count(member.protocols, 1)
 
     def remove(self, member_id: str) -> Member | None:
-        """Let a member go, with whatever it has parked; returns it."""
+        """Remove a member and return it, if it exists. The caller answers its pending requests."""
         self.pending_join_members.pop(member_id, None)
         self.pending_sync_members.pop(member_id, None)
         member = self.members.pop(member_id, None)
@@ -129,13 +129,13 @@ class ClassicGroup:
         if member.join_waiter is not None:
             self.joined_count -= 1
         if self.leader == member_id:
-            # Whoever came last is the likeliest to live: a client that is killed and started again
-            # leaves members behind that wait to join and would never assign.
+            # The newest member is the most likely to be alive. A client that is killed and
+            # restarted leaves old members behind that would never send an assignment.
             self.leader = next(reversed(self.members), None)
         return member
 
     def replace_member_id(self, member: Member, member_id: str) -> None:
-        """A static member has come back under a new member id; it keeps place and leadership."""
+        """Give a restarted static member its new id, keeping its position and leader role."""
         assert member.instance_id is not None
         self.members = {
             (member_id if each is member else each.member_id): each
@@ -150,35 +150,36 @@ class ClassicGroup:
         member.member_id = member_id
 
     def set_protocols(self, member: Member, protocols: Protocols) -> None:
-        """A member joins again and says what it supports now."""
+        """Replace the protocols that a rejoining member supports."""
         self._count(member.protocols, -1)
         member.protocols = protocols
         self._count(protocols, 1)
 
     def park_join(self, member: Member, waiter: Waiter) -> None:
-        """Keep a member's JoinGroup until the generation begins."""
+        """Hold a member's JoinGroup request until the next generation begins."""
         if member.join_waiter is None:
             self.joined_count += 1
         member.join_waiter = waiter
 
     def take_join(self, member: Member) -> Waiter | None:
-        """The parked JoinGroup of a member, about to be answered."""
+        """Remove and return a member's pending JoinGroup request, or None if there is none."""
         waiter, member.join_waiter = member.join_waiter, None
         if waiter is not None:
             self.joined_count -= 1
         return waiter
 
     def waiters(self) -> Iterator[Waiter]:
-        """Every request that is parked here."""
+        """Yield the group's pending JoinGroup and SyncGroup requests."""
         for member in self.members.values():
             for waiter in (member.join_waiter, member.sync_waiter):
                 if waiter is not None:
                     yield waiter
 
     def check_member(self, member_id: str, instance_id: str | None) -> Member:
-        """The member that a request names.
+        """Return the member that a request identifies.
 
-        Raises KafkaError: 25 unknown, 82 when the instance id belongs to another member by now.
+        Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
+        id now belongs to another member.
         """
         if instance_id is not None:
             owner = self.static_members.get(instance_id)
@@ -192,7 +193,7 @@ class ClassicGroup:
         return member
 
     def check_generation(self, generation: int) -> None:
-        """Raises KafkaError 22 unless the request is of the present generation."""
+        """Raise ILLEGAL_GENERATION unless `generation` is the group's current generation."""
         if generation != self.generation:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
 
@@ -203,12 +204,12 @@ class ClassicGroup:
             self._supporters[name] = self._supporters.get(name, 0) + by
 
     def candidate_protocols(self) -> set[str]:
-        """The protocols that every member supports."""
+        """Return the protocols that every member supports."""
         everybody = len(self.members)
         return {name for name, supporters in self._supporters.items() if supporters == everybody}
 
     def supports_protocols(self, protocol_type: str, names: Iterable[str]) -> bool:
-        """Whether somebody with these protocols can take part."""
+        """Return whether a member with this protocol type and these protocols can join."""
         if not self.members:
             return bool(protocol_type) and any(True for _ in names)
         return self.protocol_type == protocol_type and not self.candidate_protocols().isdisjoint(
@@ -216,7 +217,7 @@ class ClassicGroup:
         )
 
     def select_protocol(self) -> str:
-        """The protocol with the most votes among those that all support."""
+        """Return the protocol that most members prefer among those that all members support."""
         candidates = self.candidate_protocols()
         votes: dict[str, int] = {}
         for member in self.members.values():
@@ -227,7 +228,7 @@ class ClassicGroup:
     # -- generations ------------------------------------------------------------------------------
 
     def begin_generation(self, wall_ms: int) -> None:
-        """The next generation, of those that are members now."""
+        """Start the next generation with the current members."""
         self.generation += 1
         self.pending_sync_members = {}
         self.is_initial_rebalance = False
@@ -241,7 +242,7 @@ class ClassicGroup:
         self.update_subscribed_topics()
 
     def update_subscribed_topics(self) -> None:
-        """Read from the members' metadata which topics the group reads."""
+        """Recompute the group's subscribed topics from its members' protocol metadata."""
         self._topics = None
         if not self.members:
             self._topics = frozenset()
@@ -251,11 +252,11 @@ class ClassicGroup:
             )
 
     def subscribed_topics(self) -> frozenset[str] | None:
-        """The topics that members of a consumer group read; None when nobody can tell."""
+        """Return the topics that the members subscribe to, or None if they are unknown."""
         return self._topics
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether offsets of `topic` are in use by members."""
+        """Return whether any member of the group may be consuming `topic`."""
         if self.protocol_type != CONSUMER_PROTOCOL_TYPE:
             return False
         return self._topics is None or topic in self._topics

@@ -1,4 +1,4 @@
-"""JoinGroup of classic groups: a member joins, joins again, or asks for a rebalance."""
+"""JoinGroup for classic groups, with which members join, rejoin or trigger a rebalance."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
-"""How long a new member's first JoinGroup may be parked; it cannot send heartbeats meanwhile."""
+"""How long a new member's first JoinGroup may wait. The member cannot send heartbeats meanwhile."""
 _MEMBER_ID_REQUIRED_SINCE = 4
 _SKIP_ASSIGNMENT_SINCE = 9
 
 
 class JoinAttempt:
-    """One JoinGroup being decided: the request, who waits for it, and the group it is for."""
+    """The context of one JoinGroup request while the coordinator processes it."""
 
     __slots__ = ("client", "decision", "group", "now", "protocols", "request", "state", "waiter")
 
@@ -51,12 +51,11 @@ class JoinAttempt:
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """Version 0 knows one timeout for both."""
+        """The requested rebalance timeout, or the session timeout in v0, which has only that."""
         asked_ms = self.request.rebalance_timeout_ms
         return self.request.session_timeout_ms if asked_ms == -1 else asked_ms
 
     def answer(self, response: JoinGroupResponse) -> None:
-        """Answer this request."""
         self.decision.answer(self.waiter, response)
 
 
@@ -68,9 +67,10 @@ def join(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a JoinGroup.
+    """Handle a JoinGroup request.
 
-    Raises KafkaError 23 (protocols do not fit), 25, 26, 82 for the request as a whole.
+    Raises INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, INVALID_SESSION_TIMEOUT or
+    FENCED_INSTANCE_ID.
     """
     settings = state.settings
     shortest_ms, longest_ms = (
@@ -80,7 +80,7 @@ def join(
     if not shortest_ms <= request.session_timeout_ms <= longest_ms:
         raise KafkaError(ErrorCode.INVALID_SESSION_TIMEOUT)
     modern = state.modern_groups.get(request.group_id)
-    # An empty one turns classic, if its offsets are of any use to a classic group.
+    # An empty consumer or streams group is converted to a classic group and keeps its offsets.
     if modern is not None and (modern.members or not modern.kind.commits_offsets):
         if not isinstance(modern, ConsumerGroup):
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
@@ -98,7 +98,7 @@ def join(
     if known is None:
         if modern is not None:
             decision.records.extend(modern.tombstones())
-        # The first record of a group: from here on it exists, whatever becomes of the rest.
+        # This first record creates the group, even if the rest of the join fails.
         decision.records.append(records.empty_group_metadata(group))
         state.groups[group.group_id] = group
     if not _accepts_joining_member(group, request.member_id, settings.group_max_size):
@@ -117,7 +117,10 @@ def _refused(code: ErrorCode, member_id: str = "") -> JoinGroupResponse:
 
 
 def _accepts_joining_member(group: ClassicGroup, member_id: str, max_size: int) -> bool:
-    """Whether `group.max.size` admits this member; in a rebalance those count that have joined."""
+    """Return whether `group.max.size` allows the member to join.
+
+    During a rebalance, only the members that have already rejoined are counted.
+    """
     member = group.members.get(member_id)
     if group.state is GroupState.EMPTY:
         return True
@@ -141,7 +144,7 @@ def _join_new_member(attempt: JoinAttempt) -> None:
     elif attempt.client.version < _MEMBER_ID_REQUIRED_SINCE:
         _add_member(attempt, member_id)
     else:
-        # Who never gets its answer comes again under another id; this one is forgotten by then.
+        # A client that misses this response retries under a new id, so this id must expire.
         group.pending_join_members[member_id] = None
         due_ms = attempt.now.monotonic_ms + request.session_timeout_ms
         state.timer.schedule((SESSION, group.group_id, member_id), due_ms)
@@ -170,7 +173,7 @@ def _add_member(attempt: JoinAttempt, member_id: str) -> None:
 
 
 def _rejoin(attempt: JoinAttempt) -> None:
-    """A member joins once more: for the next generation, or because an answer was lost."""
+    """Handle a JoinGroup from an existing member, which is rebalancing or retrying."""
     group = attempt.group
     member = group.check_member(attempt.request.member_id, attempt.request.group_instance_id)
     unchanged = member.protocols == attempt.protocols
@@ -183,7 +186,7 @@ def _rejoin(attempt: JoinAttempt) -> None:
     ):
         attempt.answer(rebalance.join_response(group, member))
     else:
-        # A leader that joins in a stable group has seen a reason to assign anew.
+        # A leader that rejoins a stable group wants to compute a new assignment.
         _update_member(attempt, member)
         rebalance.prepare_rebalance_or_complete_join(
             attempt.state, group, attempt.decision, attempt.now
@@ -198,10 +201,10 @@ def _update_member(attempt: JoinAttempt, member: Member) -> None:
 
 
 def _replace_static_member(attempt: JoinAttempt, member: Member, member_id: str) -> None:
-    """A static member was restarted (KIP-345): its new process takes the place of the old one.
+    """Replace a static member with its restarted instance (KIP-345).
 
-    In a stable group whose protocol stays the same nothing else happens: the assignment is still
-    right. Whatever the old process has parked is fenced.
+    If the group is stable and its protocol does not change, the assignment stays valid and there is
+    no rebalance. Pending requests of the old instance fail with FENCED_INSTANCE_ID.
     """
     state, group, decision, now = attempt.state, attempt.group, attempt.decision, attempt.now
     old_leader = group.leader
@@ -218,7 +221,8 @@ def _replace_static_member(attempt: JoinAttempt, member: Member, member_id: str)
         leads = group.leader == member_id
         response = rebalance.join_response(group, member, skip_assignment=leads)
         if attempt.client.version < _SKIP_ASSIGNMENT_SINCE:
-            # Such a client would assign anew if it believed that it leads: name its old id.
+            # An older client would compute a new assignment if it saw itself as the leader, so
+            # report its old member id as the leader.
             response.skip_assignment, response.members = False, []
             response.leader = old_leader or ""
         assignments = {each.member_id: each.assignment for each in group.members.values()}

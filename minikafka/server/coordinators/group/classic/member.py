@@ -12,11 +12,11 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import Waiter
 
 Protocols = list[tuple[str, bytes]]
-"""(name, metadata) of each protocol that a member supports, the preferred one first."""
+"""The name and metadata of each protocol that a member supports, in order of preference."""
 
 
 class Client(NamedTuple):
-    """Who sent a request, and in which version of its API."""
+    """The client that sent a request, and the API version that it used."""
 
     client_id: str
     host: str
@@ -25,11 +25,12 @@ class Client(NamedTuple):
 
 
 class Member:
-    """One consumer as the coordinator knows it.
+    """The coordinator's state for one member of a classic group.
 
-    `join_waiter` and `sync_waiter` are its parked JoinGroup and SyncGroup. A static member
-    (KIP-345) has an `instance_id` that outlives its member id. `is_new` until its first generation
-    begins: it has no member id yet with which it could send heartbeats.
+    `join_waiter` and `sync_waiter` are the member's pending JoinGroup and SyncGroup requests. A
+    static member (KIP-345) has an `instance_id` that stays the same across restarts. `is_new` is
+    true until the member's first generation begins, and until then the member cannot send
+    heartbeats.
     """
 
     __slots__ = (
@@ -71,12 +72,12 @@ class Member:
         self.sync_waiter: Waiter | None = None
 
     def metadata(self, protocol: str | None) -> bytes:
-        """What the member said for `protocol`; empty when it does not support it."""
+        """Return the member's metadata for `protocol`, or empty bytes if it is not supported."""
         for name, metadata in self.protocols:
             if name == protocol:
                 return metadata
         return b""
 
     def vote(self, candidates: Collection[str]) -> str:
-        """The candidate that this member likes best; it supports them all."""
+        """Return the member's preferred protocol among `candidates`."""
         return next(name for name, _ in self.protocols if name in candidates)

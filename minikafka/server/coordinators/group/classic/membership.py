@@ -1,4 +1,4 @@
-"""Heartbeat and LeaveGroup of classic groups, and members whose session has expired."""
+"""Heartbeat, LeaveGroup and session expiry for classic groups."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a Heartbeat. Raises KafkaError 22, 25, 82."""
+    """Handle a Heartbeat request.
+
+    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    """
     consumer_group = state.find(ConsumerGroup, request.group_id)
     if consumer_group is not None:
         classic_members.heartbeat(state, consumer_group, request, waiter, decision, now)
@@ -45,7 +48,7 @@ def heartbeat(
     state.extend_session(group, member, now.monotonic_ms)
     response = HeartbeatResponse()
     if group.is_preparing:
-        # This is how members learn that they should join again.
+        # This error is the signal for members to rejoin.
         response.error_code = int(ErrorCode.REBALANCE_IN_PROGRESS)
     decision.answer(waiter, response)
 
@@ -58,7 +61,7 @@ def leave(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a LeaveGroup: each member named for itself. Raises KafkaError 25, 82 below v3."""
+    """Handle a LeaveGroup request. Errors are reported per member since v3."""
     wanted = request.members
     if version < _BATCHED_LEAVE_SINCE:
         wanted = [MemberIdentity(member_id=request.member_id)]
@@ -82,7 +85,7 @@ def _leave(
     identity: MemberIdentity,
     decision: Decision,
 ) -> MemberResponse:
-    """An administrator names a static member by its instance id alone."""
+    """Remove one member and return its result. A static member may be named by instance id only."""
     result = MemberResponse(
         member_id=identity.member_id, group_instance_id=identity.group_instance_id
     )
@@ -103,7 +106,7 @@ def _leave(
 
 
 def _leave_error(group: ClassicGroup, member_id: str, instance_id: str | None) -> ErrorCode | None:
-    """Why this is no member that may leave, None if it is one."""
+    """Return the error that prevents a member from leaving, or None if it may leave."""
     owner = None if instance_id is None else group.static_members.get(instance_id)
     if instance_id is not None and owner is not None and owner != member_id:
         return ErrorCode.FENCED_INSTANCE_ID
@@ -115,7 +118,7 @@ def _leave_error(group: ClassicGroup, member_id: str, instance_id: str | None) -
 def remove_member(
     state: GroupsState, group: ClassicGroup, member_id: str, decision: Decision
 ) -> None:
-    """Take a member or a pending one out; what it has parked is answered with 25."""
+    """Remove a member or pending member and fail its pending requests with UNKNOWN_MEMBER_ID."""
     state.end_session(group, member_id)
     member = group.remove(member_id)
     if member is None:
@@ -132,7 +135,7 @@ def remove_member(
 def rebalance_after_leave(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Those who are left share what the others had."""
+    """Start or continue a rebalance so that the remaining members take over the partitions."""
     if group.state is not GroupState.EMPTY:
         rebalance.prepare_rebalance_or_complete_join(state, group, decision, now)
 
@@ -140,7 +143,7 @@ def rebalance_after_leave(
 def expire_session(
     state: GroupsState, group: ClassicGroup, member_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Nothing was heard of a member for its session timeout."""
+    """Remove a member that has sent no heartbeat within its session timeout."""
     member = group.members.get(member_id)
     if member is None:
         if member_id in group.pending_join_members:
@@ -150,7 +153,7 @@ def expire_session(
         return
     waits = member.join_waiter is not None or member.sync_waiter is not None
     if waits and not member.is_new:
-        # It is we who keep it waiting; its session begins anew when it is answered.
+        # The member is waiting for the coordinator. Its session restarts with the response.
         return
     decision.log(SESSION_TIMED_OUT, group.group_id, member_id, member.client_host)
     remove_member(state, group, member_id, decision)

@@ -1,7 +1,7 @@
-"""The rebalance of a classic group: wait until all have joined, then begin the next generation.
+"""The rebalance of a classic group, which waits for all members and starts a new generation.
 
-A JoinGroup is answered when all members have joined or the rebalance timeout is over, a SyncGroup
-when the leader has sent the assignment.
+JoinGroup requests are answered when all members have joined or the rebalance timeout expires.
+SyncGroup requests are answered when the leader has sent the assignment.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ if TYPE_CHECKING:
 def prepare_rebalance_or_complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Somebody came, left or changed: begin a rebalance, or see whether the one in progress ends.
+    """Start a rebalance after a membership change, or complete the current one if all have joined.
 
-    The first rebalance of an empty group ends by time only: it waits for more members.
+    The first rebalance of an empty group always waits for the initial delay, so that more members
+    can join.
     """
     if not group.is_preparing:
         prepare(state, group, decision, now)
@@ -37,8 +38,10 @@ def prepare_rebalance_or_complete_join(
 
 
 def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime) -> None:
-    """Call all members to join: those that wait for an assignment at once, the others when they
-    send their next heartbeat.
+    """Start a rebalance.
+
+    Members that are waiting for an assignment get REBALANCE_IN_PROGRESS immediately. The other
+    members get that error with their next heartbeat.
     """
     if group.state is GroupState.COMPLETING_REBALANCE:
         propagate_assignment_error(state, group, decision, now, ErrorCode.REBALANCE_IN_PROGRESS)
@@ -61,7 +64,10 @@ def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: Cu
 def expire_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """The deadline for joining has passed; in a new group each joiner has earned another delay."""
+    """Complete the join phase when its deadline passes.
+
+    In a group's first rebalance, the deadline is extended instead if new members have joined.
+    """
     if not group.is_preparing:
         return
     if group.is_initial_rebalance and group.new_member_added and group.remaining_delay_ms:
@@ -87,9 +93,9 @@ def _complete_or_wait(
 def complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Begin the next generation with those that have joined.
+    """Start the next generation with the members that have rejoined.
 
-    Static members keep their place although they have not: they may be restarting.
+    Static members stay in the group even if they have not rejoined, because they may be restarting.
     """
     state.timer.cancel((JOIN, group.group_id))
     for member in list(group.members.values()):
@@ -98,7 +104,8 @@ def complete_join(
             state.end_session(group, member.member_id)
             group.remove(member.member_id)
     if group.members and not _leader_has_joined(group):
-        # Only static members that are away: until their sessions end nobody can assign.
+        # Only absent static members are left, so no member can compute an assignment. Wait until
+        # they rejoin or their sessions expire.
         state.timer.schedule((JOIN, group.group_id), now.monotonic_ms + group.rebalance_timeout_ms)
         return
     group.begin_generation(now.wall_ms)
@@ -116,7 +123,7 @@ def complete_join(
 
 
 def _leader_has_joined(group: ClassicGroup) -> bool:
-    """Whether the leader, or the first who has joined instead of it, is there to assign."""
+    """Return whether the leader has rejoined, after promoting a rejoined member if necessary."""
     leader = group.members.get(group.leader or "")
     if leader is not None and leader.join_waiter is not None:
         return True
@@ -130,7 +137,7 @@ def _leader_has_joined(group: ClassicGroup) -> bool:
 def join_response(
     group: ClassicGroup, member: Member, *, skip_assignment: bool = False
 ) -> JoinGroupResponse:
-    """The present generation as `member` is told it: only the leader hears of all members."""
+    """Build a member's JoinGroup response. Only the leader receives the list of members."""
     return JoinGroupResponse(
         generation_id=group.generation,
         protocol_type=group.protocol_type,
@@ -143,7 +150,7 @@ def join_response(
 
 
 def _members_for_leader(group: ClassicGroup) -> list[JoinGroupResponseMember]:
-    """What the leader assigns by: each member's metadata, as the members wrote it."""
+    """Return every member's protocol metadata, from which the leader computes the assignment."""
     return [
         JoinGroupResponseMember(
             member_id=member.member_id,
@@ -155,7 +162,7 @@ def _members_for_leader(group: ClassicGroup) -> list[JoinGroupResponseMember]:
 
 
 def sync_response(group: ClassicGroup, assignment: bytes) -> SyncGroupResponse:
-    """A member's part of the assignment."""
+    """Build a SyncGroup response with one member's assignment."""
     return SyncGroupResponse(
         protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=assignment
     )
@@ -168,7 +175,7 @@ def propagate_assignment_error(
     now: CurrentTime,
     error: ErrorCode,
 ) -> None:
-    """No assignment will come: whoever waits for it hears the error."""
+    """Clear all assignments and fail the pending SyncGroup requests with `error`."""
     for member in group.members.values():
         member.assignment = b""
         waiter, member.sync_waiter = member.sync_waiter, None
@@ -180,7 +187,7 @@ def propagate_assignment_error(
 def expire_pending_syncs(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Members that joined and never asked for their assignment are gone."""
+    """Remove the members that joined but sent no SyncGroup in time, and start a rebalance."""
     if group.state not in (GroupState.COMPLETING_REBALANCE, GroupState.STABLE):
         return
     if not group.pending_sync_members:

@@ -1,7 +1,7 @@
-"""What members of classic consumer groups say in the bytes of JoinGroup, and hear in SyncGroup.
+"""Encodes and decodes the subscriptions and assignments inside JoinGroup and SyncGroup.
 
-The broker passes these bytes on unread, unless it has to know which offsets are in use, or takes
-classic members into a consumer group of KIP-848.
+The broker normally treats these as opaque bytes. It decodes them only to find out which offsets are
+in use and to support classic members in a KIP-848 consumer group.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _HIGHEST_KNOWN = 3
 
 
 def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
-    """A member's subscription; None when it is not readable."""
+    """Decode a member's subscription. Return None if it is malformed."""
     try:
         known = _version(metadata)
         if known < 0:
@@ -41,7 +41,7 @@ def _version(data: bytes) -> int:
 
 
 def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
-    """The topics of all subscriptions; None when one of them is not readable."""
+    """Return the topics of all subscriptions, or None if any subscription is malformed."""
     topics: set[str] = set()
     for metadata in metadatas:
         subscription = read_subscription(metadata)
@@ -52,8 +52,10 @@ def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
 
 
 def read_assignment(assignment: bytes) -> dict[str, list[int]]:
-    """Partitions by topic; none when there are no bytes, or none that can be read: who gets such an
-    assignment cannot consume by it."""
+    """Decode an assignment into partitions by topic.
+
+    An empty or malformed assignment has no partitions, because a consumer could not use it either.
+    """
     try:
         known = _version(assignment)
         if known < 0:
@@ -65,7 +67,7 @@ def read_assignment(assignment: bytes) -> dict[str, list[int]]:
 
 
 def write_assignment(partitions: Mapping[str, Iterable[int]], metadata: bytes) -> bytes:
-    """The bytes of an assignment, in the version of the member's own `metadata`."""
+    """Encode an assignment in the same protocol version as the member's `metadata`."""
     version = _version(metadata)
     assigned = [
         TopicPartition(topic=topic, partitions=sorted(indexes))

@@ -1,4 +1,4 @@
-"""SyncGroup of classic groups: the leader sends the assignment, and every member gets its part."""
+"""SyncGroup for classic groups, which distributes the leader's assignment to the members."""
 
 from __future__ import annotations
 
@@ -29,7 +29,11 @@ def sync(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a SyncGroup. Raises KafkaError 22, 23, 25, 27, 82."""
+    """Handle a SyncGroup request.
+
+    Raises ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS
+    or FENCED_INSTANCE_ID.
+    """
     if version >= _PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name):
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     consumer_group = state.find(ConsumerGroup, request.group_id)
@@ -75,7 +79,7 @@ def _propagate_assignment(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Everybody who waits gets its part; replaying the record makes the group stable."""
+    """Send each waiting member its assignment. The group becomes stable when its record replays."""
     for member in group.members.values():
         waiter, member.sync_waiter = member.sync_waiter, None
         if waiter is not None:

@@ -1,6 +1,6 @@
-"""Consumer groups (KIP-848): the `modern` groups in which each partition has one reader.
+"""Consumer groups (KIP-848), the kind of modern group in which each partition has one reader.
 
-A `heartbeat` updates its member (`membership`), which may subscribe by `topic_patterns`;
-`assignment` has an assignor make the target. Members of the classic protocol take part by
-`classic_members`; `migration` turns one kind of group into the other.
+`heartbeat` updates a member through `membership`. `topic_patterns` resolves regular expression
+subscriptions, and `assignment` computes the target assignment. `classic_members` supports members
+that use the classic protocol, and `migration` converts between classic and consumer groups.
 """

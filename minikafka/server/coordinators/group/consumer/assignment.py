@@ -1,4 +1,4 @@
-"""The target assignment of a consumer group (KIP-848): which assignor makes it, and of what."""
+"""Chooses the assignor of a consumer group (KIP-848) and computes the target assignment."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ASSIGNORS: dict[str, Callable[..., dict[str, dict[UUID, list[int]]]]] = {
 
 
 def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
-    """The assignor that most members wish for; the first one offered when nobody says."""
+    """Return the assignor that most members prefer, or the first offered one if none has a vote."""
     votes = dict.fromkeys(offered, 0)
     for member in group.members.values():
         wish = member.metadata.server_assignor
@@ -37,7 +37,7 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
 def assign(
     draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime
 ) -> None:
-    """Make the target assignment of the present group epoch."""
+    """Compute and record the target assignment for the current group epoch."""
     group = draft.group
     ids = topics.ids(group.all_subscribed_topics())
     subscribers = [

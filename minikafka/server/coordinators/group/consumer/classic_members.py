@@ -1,8 +1,8 @@
-"""Members of the classic protocol in a consumer group: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
+"""JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic members of a consumer group.
 
-They take part as all others do, their member epoch is their generation, and the broker assigns.
-What they must give up or may have they learn by joining again, which Heartbeat tells them to
-(KIP-848, "online upgrade").
+This is the online upgrade of KIP-848. The coordinator assigns partitions to classic members as to
+any other member, and their generation is their member epoch. When a classic member's assignment
+must change, its heartbeat response makes it rejoin.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ def join(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a JoinGroup; it never waits for others. Raises KafkaError 23, 81."""
+    """Handle a JoinGroup request without waiting for other members.
+
+    Raises INCONSISTENT_GROUP_PROTOCOL or GROUP_MAX_SIZE_REACHED.
+    """
     membership.require_room(state, group, request.member_id, request.group_instance_id)
     subscription = _subscription(group, request)
     if not request.member_id and request.group_instance_id is None:
@@ -89,7 +92,7 @@ def join(
     }
     member = membership.update_member(state, draft, member_id, metadata, owned, client.caller, now)
     state.extend_modern_session(group, member, now.monotonic_ms)
-    # It has to fetch its assignment in this time.
+    # The member must send SyncGroup within its rebalance timeout.
     schedule_rebalance_timeout(state, group.group_id, member, now.monotonic_ms)
     response = JoinGroupResponse(
         generation_id=member.assignment.epoch,
@@ -101,11 +104,14 @@ def join(
 
 
 def _subscription(group: ConsumerGroup, request: JoinGroupRequest) -> ConsumerProtocolSubscription:
-    """Raises KafkaError 23 for a member that cannot take part."""
+    """Decode a joining member's subscription.
+
+    Raises INCONSISTENT_GROUP_PROTOCOL if the member's protocols are incompatible with the group.
+    """
     subscription = None
     if request.protocol_type == CONSUMER_PROTOCOL_TYPE and request.protocols:
         subscription = read_subscription(request.protocols[0].metadata)
-    # Nobody needs to agree as long as the broker assigns; one day a leader may have to again.
+    # Classic members must share a protocol in case the group is converted back to a classic group.
     common = {each.name for each in request.protocols}
     for member in group.members.values():
         classic = member.metadata.classic_member_metadata
@@ -142,7 +148,10 @@ def _metadata(
 def _check_member(
     group: ConsumerGroup, member_id: str, instance_id: str | None, generation: int
 ) -> ConsumerMember:
-    """Raises KafkaError 22, 25, 82."""
+    """Return the classic member that a request identifies.
+
+    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    """
     member = group.check_member(member_id, instance_id)
     if not member.is_classic:
         raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
@@ -154,7 +163,7 @@ def _check_member(
 def _must_join_again(
     state: GroupsState, group: ConsumerGroup, member: ConsumerMember, now: CurrentTime
 ) -> bool:
-    """Whether joining again would change what the member has."""
+    """Return whether the member must rejoin to receive a new assignment or epoch."""
     if member.assignment.epoch < group.assignment_epoch:
         return True
     if target_assignment.is_due(state, group, now):
@@ -177,7 +186,10 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a Heartbeat. Raises KafkaError 22, 25, 82."""
+    """Handle a classic member's Heartbeat request.
+
+    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    """
     member = _check_member(
         group, request.member_id, request.group_instance_id, request.generation_id
     )
@@ -204,7 +216,11 @@ def sync(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a SyncGroup: the member hears its assignment. Raises KafkaError 22, 23, 25, 27, 82."""
+    """Handle a SyncGroup request by responding with the member's current assignment.
+
+    Raises ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS
+    or FENCED_INSTANCE_ID.
+    """
     member = _check_member(
         group, request.member_id, request.group_instance_id, request.generation_id
     )
@@ -239,7 +255,7 @@ def leave(
     decision: Decision,
     now: CurrentTime,
 ) -> list[MemberResponse]:
-    """Take members of either protocol out: each that is named rightly, all of them in one step."""
+    """Remove the listed members, of either protocol, in one step and return a result for each."""
     results: list[MemberResponse] = []
     leaving: dict[str, None] = {}
     for identity in wanted:
@@ -259,7 +275,10 @@ def leave(
 
 
 def _leaving_member(group: ConsumerGroup, identity: MemberIdentity) -> str:
-    """An administrator names a static member by its instance id alone. Raises KafkaError 25, 82."""
+    """Return the id of a leaving member. A static member may be named by instance id only.
+
+    Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    """
     member_id, instance_id = identity.member_id, identity.group_instance_id
     if not member_id and instance_id is not None:
         owner = group.static_member(instance_id)

@@ -1,4 +1,4 @@
-"""ConsumerGroupDescribe: a consumer group, what its members have and what they will have."""
+"""ConsumerGroupDescribe, which reports the current and target assignments of members."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
 
 
 def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """One group. Raises KafkaError 69, also for another kind of group (KIP-1043)."""
+    """Describe a consumer group.
+
+    Raises GROUP_ID_NOT_FOUND if the group does not exist or is of another type (KIP-1043).
+    """
     group = state.require(ConsumerGroup, group_id, missing="Group")
     return DescribedGroup(
         group_id=group_id,

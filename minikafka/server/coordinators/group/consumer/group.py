@@ -1,4 +1,4 @@
-"""A consumer group (KIP-848): a modern group with static members and patterns."""
+"""The state of a consumer group (KIP-848)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember]):
-    """The state of one group."""
+    """A modern group that also supports static members and regular expression subscriptions."""
 
     __slots__ = ("patterns", "static_members")
 
@@ -36,19 +36,20 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.static_members: dict[str, str] = {}
-        """Member id by instance id."""
+        """The member id of each static member, by instance id."""
         self.patterns: dict[str, ConsumerGroupRegularExpressionValue] = {}
-        """What the members' regular expressions stand for; one is missing until it was matched."""
+        """The topics that match each subscribed pattern. Unresolved patterns have no entry."""
 
     def static_member(self, instance_id: str) -> ConsumerMember | None:
-        """The member with this instance id."""
+        """Return the member with this instance id, or None."""
         member_id = self.static_members.get(instance_id)
         return None if member_id is None else self.members.get(member_id)
 
     def check_member(self, member_id: str, instance_id: str | None) -> ConsumerMember:
-        """The member that a request names.
+        """Return the member that a request identifies.
 
-        Raises KafkaError: 25 unknown, 82 when the instance id belongs to another member by now.
+        Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
+        id now belongs to another member.
         """
         if instance_id is None:
             return self.member(member_id)
@@ -66,14 +67,14 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     # -- subscriptions ----------------------------------------------------------------------------
 
     def subscribed_topics(self, member: ConsumerMember) -> frozenset[str]:
-        """The topics that a member asks for, by name and by pattern; some may not exist."""
+        """Return the topics that a member subscribes to by name or pattern, existing or not."""
         metadata = member.metadata
         names = frozenset(metadata.subscribed_topic_names)
         resolved = self.patterns.get(metadata.subscribed_topic_regex or "")
         return names if resolved is None else names.union(resolved.topics)
 
     def used_patterns(self) -> set[str]:
-        """The regular expressions by which members subscribe."""
+        """Return the regular expressions that the members subscribe to."""
         return {
             member.metadata.subscribed_topic_regex
             for member in self.members.values()
@@ -83,7 +84,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     # -- records ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord) -> None:
-        """Take in one record of this group."""
         key = record.key
         value: Any = record.value
         if not isinstance(key, ConsumerGroupRegularExpressionKey):
@@ -109,6 +109,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         for pattern in self.patterns:
             yield ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=pattern)
         yield CONSUMER.records.target_epoch_key(group_id=group_id)
-        # Kafka 4.0 kept the numbers of partitions in a record of their own.
+        # Kafka 4.0 stored the partition counts in a separate record.
         yield ConsumerGroupPartitionMetadataKey(group_id=group_id)
         yield CONSUMER.records.epoch_key(group_id=group_id)

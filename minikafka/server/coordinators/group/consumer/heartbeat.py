@@ -1,7 +1,7 @@
-"""ConsumerGroupHeartbeat: the whole life of a member of a consumer group (KIP-848).
+"""ConsumerGroupHeartbeat, with which members join, stay in and leave a consumer group (KIP-848).
 
-Member epoch 0 joins, -1 leaves, -2 leaves for a short time (static members). Any other epoch keeps
-the session, and has what has changed since the last heartbeat.
+Member epoch 0 joins the group, -1 leaves it, and -2 lets a static member leave temporarily. Any
+other heartbeat extends the session and contains only the fields that have changed.
 """
 
 from __future__ import annotations
@@ -48,9 +48,11 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a ConsumerGroupHeartbeat.
+    """Handle a ConsumerGroupHeartbeat request.
 
-    Raises KafkaError 25, 42, 69, 81, 82, 110, 111, 112, 128.
+    Raises UNKNOWN_MEMBER_ID, INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
+    FENCED_INSTANCE_ID, FENCED_MEMBER_EPOCH, UNRELEASED_INSTANCE_ID, UNSUPPORTED_ASSIGNOR or
+    INVALID_REGULAR_EXPRESSION.
     """
     check_request(request, client.version, state.settings.group_consumer_assignors)
     if request.member_epoch < 0:
@@ -92,7 +94,10 @@ def heartbeat(
 def _draft(
     state: GroupsState, request: ConsumerGroupHeartbeatRequest, decision: Decision
 ) -> GroupDraft[ConsumerGroup]:
-    """The group; who joins makes one, also of a classic group. Raises KafkaError 69, 81."""
+    """Return a draft of the group. A joining member creates the group or upgrades a classic group.
+
+    Raises GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED.
+    """
     if request.member_epoch or request.group_id in state.modern_groups:
         group = state.require(ConsumerGroup, request.group_id)
         membership.require_room(state, group, request.member_id, request.instance_id)
@@ -106,9 +111,10 @@ def _draft(
 def _known_member(
     draft: GroupDraft[ConsumerGroup], request: ConsumerGroupHeartbeatRequest, owned: Owned
 ) -> ConsumerMember | None:
-    """The member that this is, by its id or as the static one that it follows; None: a new one.
+    """Return the member that sent the heartbeat, or None if the member is new.
 
-    Raises KafkaError 25, 82, 110, 111.
+    A restarted static member replaces its previous instance. Raises UNKNOWN_MEMBER_ID,
+    FENCED_INSTANCE_ID, FENCED_MEMBER_EPOCH or UNRELEASED_INSTANCE_ID.
     """
     group, member_id, instance_id = draft.group, request.member_id, request.instance_id
     if request.member_epoch:
@@ -131,7 +137,7 @@ def _known_member(
 def _metadata(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember | None
 ) -> ConsumerGroupMemberMetadataValue:
-    """What is known of the member now: null stands for what was said before."""
+    """Return the member's updated metadata. Null request fields keep their previous values."""
     if before is not None and _says_nothing(request, client, before):
         return before.metadata
     known = (
@@ -161,7 +167,7 @@ def _metadata(
 def _says_nothing(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember
 ) -> bool:
-    """Whether this is the usual heartbeat of a member that goes on as it is."""
+    """Return whether the heartbeat leaves all of the member's metadata unchanged."""
     known = before.metadata
     return (
         request.subscribed_topic_names is None
@@ -176,7 +182,7 @@ def _says_nothing(
 
 
 def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Whether the member has said everything, and so wants to hear everything."""
+    """Return whether the heartbeat has all fields, so the response must include the assignment."""
     subscribes = (
         request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     )
@@ -203,7 +209,7 @@ def _leave(
     group = state.require(ConsumerGroup, request.group_id)
     member = group.check_member(request.member_id, request.instance_id)
     if request.member_epoch == LEAVE_GROUP_STATIC_EPOCH:
-        # It keeps its partitions until it is back, or until its session is over.
+        # The member keeps its partitions until it returns or its session expires.
         away = CurrentAssignment(
             LEAVE_GROUP_STATIC_EPOCH,
             member.assignment.epoch,

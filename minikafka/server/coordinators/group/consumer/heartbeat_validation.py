@@ -1,4 +1,4 @@
-"""Refuses ConsumerGroupHeartbeats that are invalid."""
+"""Validation of ConsumerGroupHeartbeat requests."""
 
 from __future__ import annotations
 
@@ -21,13 +21,15 @@ if TYPE_CHECKING:
 
 _OWN_MEMBER_ID_SINCE = 1
 _PATTERN_MAX = 8_192
-"""Characters; reading a longer one would hold others up, and nearly all are too large anyway."""
+"""The maximum length of a pattern in characters. A longer pattern would block the event loop while
+it is parsed and would almost always be too large to compile.
+"""
 
 
 def check_request(
     request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]
 ) -> None:
-    """Raises KafkaError 42, 112."""
+    """Raise INVALID_REQUEST or UNSUPPORTED_ASSIGNOR if the heartbeat is invalid."""
     epoch = request.member_epoch
     names_itself = version >= _OWN_MEMBER_ID_SINCE or epoch != JOIN_EPOCH
     check_names(request.group_id, request.member_id if names_itself else None, request.rack_id)
@@ -59,7 +61,7 @@ def check_request(
 
 
 def check_pattern(pattern: str) -> None:
-    """Raises KafkaError 128."""
+    """Raise INVALID_REGULAR_EXPRESSION if the pattern is malformed or too large."""
     try:
         if len(pattern) > _PATTERN_MAX:
             raise PatternError("expression too large")

@@ -1,4 +1,4 @@
-"""A member of a consumer group (KIP-848): it may be static, and may speak the classic protocol."""
+"""The state of a member of a consumer group (KIP-848)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ if TYPE_CHECKING:
     )
 
 LEAVE_GROUP_STATIC_EPOCH = -2
-"""The epoch with which a static member says that it will be back, and that it has until then."""
+"""The epoch with which a static member leaves temporarily, and which it has until it returns."""
 
 
 class ConsumerMember(ModernMember):
-    """One member."""
+    """A member of a consumer group, which may be static and may use the classic protocol."""
 
     __slots__ = ()
 
@@ -24,16 +24,16 @@ class ConsumerMember(ModernMember):
 
     @property
     def instance_id(self) -> str | None:
-        """The name of a static member, which outlives its member id."""
+        """The instance id of a static member, which stays the same across restarts, or None."""
         return self.metadata.instance_id or None
 
     @property
     def own_session_timeout_ms(self) -> int | None:
-        """What a member of the classic protocol has asked for."""
+        """The session timeout that a classic member requested, or None for other members."""
         classic = self.metadata.classic_member_metadata
         return None if classic is None else classic.session_timeout_ms
 
     @property
     def is_away(self) -> bool:
-        """Whether it is a static member that has said that it will be back."""
+        """Whether this is a static member that has left temporarily."""
         return self.assignment.epoch == LEAVE_GROUP_STATIC_EPOCH

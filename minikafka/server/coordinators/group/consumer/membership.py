@@ -1,4 +1,4 @@
-"""What only members of consumer groups do: subscribe by patterns, come back under a new id."""
+"""Membership changes in consumer groups, including pattern subscriptions and static members."""
 
 from __future__ import annotations
 
@@ -27,9 +27,10 @@ if TYPE_CHECKING:
 def require_room(
     state: GroupsState, group: ConsumerGroup, member_id: str, instance_id: str | None
 ) -> None:
-    """Raises KafkaError 81 when `group.consumer.max.size` has no place for one more.
+    """Raise GROUP_MAX_SIZE_REACHED if a new member would exceed `group.consumer.max.size`.
 
-    A static member that is back takes its own place. (Kafka 4.3 refuses it: KAFKA-20601.)
+    A returning static member replaces its previous instance and is always accepted. Kafka 4.3
+    rejects it (KAFKA-20601).
     """
     if instance_id not in group.static_members:
         membership.require_room(state, group, member_id)
@@ -44,7 +45,10 @@ def update_member(
     caller: Caller,
     now: CurrentTime,
 ) -> ConsumerMember:
-    """A member says what it subscribes to and what it owns; what it has from now on."""
+    """Update a member's metadata, advance its assignment and return the updated member.
+
+    This starts a new group epoch and computes a new target assignment if necessary.
+    """
     resubscribes = _set_metadata(draft, member_id, metadata)
     search_if_due(state, draft.group, metadata.subscribed_topic_regex, caller, now)
     if resubscribes or membership.have_topics_changed(state, draft.group):
@@ -64,8 +68,10 @@ def update_member(
 def _set_metadata(
     draft: GroupDraft[ConsumerGroup], member_id: str, metadata: ConsumerGroupMemberMetadataValue
 ) -> bool:
-    """Whether the member asks for other topics than before. With a new pattern only its list of
-    names can tell, until the pattern's topics have been found."""
+    """Store a member's metadata and return whether its subscribed topics have changed.
+
+    While a new pattern is unresolved, only the lists of topic names are compared.
+    """
     before = draft.group.members.get(member_id)
     if not draft.set_metadata(member_id, metadata):
         return False
@@ -80,7 +86,7 @@ def _set_metadata(
 def replace_static_member(
     draft: GroupDraft[ConsumerGroup], old: ConsumerMember, member_id: str
 ) -> None:
-    """A static member is back under a new member id, and has what it had."""
+    """Transfer a static member's metadata and assignment to its new member id."""
     target = draft.group.targets.get(old.member_id, {})
     draft.remove_member(old.member_id)
     draft.set_metadata(member_id, old.metadata)
@@ -93,7 +99,7 @@ def replace_static_member(
 def remove_members(
     state: GroupsState, draft: GroupDraft[ConsumerGroup], member_ids: Collection[str]
 ) -> None:
-    """Take members out, and the patterns that only they had; a group epoch begins."""
+    """Remove members and the patterns that only they used, and start a new group epoch."""
     for member_id in member_ids:
         draft.remove_member(member_id)
     forget_unused(draft)

@@ -1,9 +1,9 @@
-"""A living group changes its protocol: from classic to consumer (KIP-848), and back.
+"""Online conversion of a group between the classic and consumer protocols (KIP-848).
 
-The first member of the new protocol makes a classic group a consumer group, in which the classic
-members go on; when the last one has left, it is a classic group again.
-`group.consumer.migration.policy` may forbid either. Groups without members change with whoever
-joins.
+When the first member with the consumer protocol joins a classic group, the group is upgraded and
+keeps its classic members. When the last such member leaves, the group is downgraded again.
+`group.consumer.migration.policy` can disable either direction. An empty group adopts the protocol
+of the next member that joins.
 """
 
 from __future__ import annotations
@@ -54,9 +54,10 @@ _DOWNGRADE = ("DOWNGRADE", "BIDIRECTIONAL")
 def upgrade(
     state: GroupsState, group: ClassicGroup, decision: Decision
 ) -> GroupDraft[ConsumerGroup]:
-    """Make a classic group a consumer group: its members keep what they have.
+    """Convert a classic group to a consumer group in which the members keep their partitions.
 
-    Whoever waits for a generation is told to join again. Raises KafkaError 69.
+    Pending JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS. Raises
+    GROUP_ID_NOT_FOUND if the group cannot be upgraded.
     """
     if group.members:
         _require_upgradable(state, group)
@@ -68,7 +69,7 @@ def upgrade(
         for member in group.members.values():
             _take_over(state, draft, group, member)
         draft.set_epoch(epoch, 0)
-        # As if it had been made long ago: the member that comes now gets its share at once.
+        # A timestamp of 0 bypasses the assignment interval, so the new member is assigned now.
         draft.set_target_epoch(epoch, 0)
     return draft
 
@@ -108,7 +109,7 @@ def _send_away(group: ClassicGroup, decision: Decision) -> None:
 def _take_over(
     state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
 ) -> None:
-    """A classic member with its subscription and its partitions, which are its target, too."""
+    """Add a classic member to the draft, with its partitions as current and target assignment."""
     subscription = read_subscription(member.protocols[0][1])
     assert subscription is not None, "the group has been checked"
     metadata = ConsumerGroupMemberMetadataValue(
@@ -149,8 +150,11 @@ def remove_members(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Members leave a consumer group, or are thrown out; with the last one of the new protocol the
-    group turns classic, and the others are called to join it."""
+    """Remove members from a consumer group.
+
+    If only classic members remain and the migration policy allows it, the group is downgraded and
+    rebalances.
+    """
     draft = GroupDraft(group, decision)
     if not is_downgrade(state, group, member_ids):
         membership.remove_members(state, draft, member_ids)
@@ -162,7 +166,7 @@ def remove_members(
 def is_downgrade(
     state: GroupsState, group: ConsumerGroup, leaving: Collection[str], joining: int = 0
 ) -> bool:
-    """Whether the group turns classic when these leave it and `joining` classic members come."""
+    """Return whether removing `leaving` and adding `joining` classic members downgrades a group."""
     staying = [each for each in group.members.values() if each.member_id not in leaving]
     size = len(staying) + joining
     return (
@@ -179,7 +183,7 @@ def downgrade(
     decision: Decision,
     now: CurrentTime,
 ) -> ClassicGroup:
-    """A stable classic group of those who stay, all of them classic members."""
+    """Convert the group to a stable classic group of its remaining classic members."""
     classic = ClassicGroup(group.group_id, now.wall_ms)
     for member in group.members.values():
         if member.member_id in leaving:
@@ -187,7 +191,8 @@ def downgrade(
         metadata = member.metadata
         known = metadata.classic_member_metadata
         assert known is not None, "only classic members stay"
-        # Not its target: until it has joined again it goes on with what it has.
+        # Use the current assignment instead of the target, because the member keeps consuming those
+        # partitions until it rejoins.
         partitions = state.topics.by_name(member.assignment.held_by_source())
         protocols = [(each.name, each.metadata) for each in known.supported_protocols]
         made = Member(
@@ -222,10 +227,11 @@ def replace_last_consumer_member(
     decision: Decision,
     now: CurrentTime,
 ) -> JoinGroupResponse:
-    """The last member of the new protocol, a static one, is back with the classic protocol.
+    """Downgrade a group whose last consumer protocol member rejoins as a static classic member.
 
-    If it reads the same topics, everybody keeps what he has. If not, all are called to join again,
-    it, too: as in Kafka its own answer names generation 0, with which it gets no further.
+    If the member's topics are unchanged and the other members are stable, all members keep their
+    partitions. Otherwise all members must rejoin. As in Kafka, the member then gets generation 0,
+    which forces it to rejoin too.
     """
     kept = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
     settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())

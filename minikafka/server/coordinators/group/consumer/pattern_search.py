@@ -1,4 +1,4 @@
-"""A search for the topics that patterns stand for, in pieces that hold nobody up."""
+"""Matches topic names against subscription patterns in steps that do not block the event loop."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
 _PIECE_INSTRUCTIONS = 5_000
-"""Of a pattern's program, in one turn: some two milliseconds."""
+"""The number of regular expression instructions to run per step, which takes about 2 ms."""
 
 
 class PatternSearch:
-    """One look at all topics that `caller` may describe, for all patterns of a group.
+    """One pass that matches a group's patterns against all topics that `caller` may describe.
 
-    `names_version` and `wall_ms` are from when it began.
+    `names_version` and `wall_ms` are the version of the topic list and the time at the start of the
+    search.
     """
 
     __slots__ = ("_pieces", "caller", "found", "names_version", "wall_ms")
@@ -39,7 +40,7 @@ class PatternSearch:
         self._pieces = self._match_all(names)
 
     def advance(self) -> bool:
-        """Do a piece of it; true when `found` is complete."""
+        """Run one step of the search and return whether `found` is now complete."""
         effort = 0
         for looked_at in self._pieces:
             effort += looked_at

@@ -1,4 +1,4 @@
-"""The records and configs of consumer groups, as Kafka 4.3 writes and names them."""
+"""The record types and config names of consumer groups, which match those of Kafka 4.3."""
 
 from __future__ import annotations
 

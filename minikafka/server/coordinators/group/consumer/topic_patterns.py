@@ -1,9 +1,9 @@
-"""Which topics the patterns of a consumer group's members stand for.
+"""Resolves the regular expression subscriptions of a consumer group to topics.
 
-A pattern is matched against the names of all topics when somebody first subscribes by it, and again
-when topics or ACLs have changed, at most every ten seconds; what it stands for is in the log. As in
-Kafka, only topics count that the member whose heartbeat begins the search may describe. This may
-take long, so it is done in pieces, each in a turn of its own of the shard's timer.
+A pattern is matched against all topic names when a member first subscribes to it. It is matched
+again when topics or ACLs change, at most every ten seconds. The result is stored in the log. As in
+Kafka, it includes only topics that the member whose heartbeat started the search may describe. A
+search can be slow, so the shard's timer runs it in small steps.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _UNKNOWN_VERSION = -1
 def search_if_due(
     state: GroupsState, group: ConsumerGroup, pattern: str | None, caller: Caller, now: CurrentTime
 ) -> None:
-    """A member subscribes by `pattern`: look for topics if it is new, or if they have changed."""
+    """Start a search if the member's `pattern` is new or its last result may be out of date."""
     if not pattern or state.timer.due((PATTERNS, group.group_id)) is not None:
         return
     last = state.searches.get(group.group_id)
@@ -53,14 +53,14 @@ def search_if_due(
 
 
 def _schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
-    """Go on in the next turn."""
+    """Schedule the next step of the search for a later event loop iteration."""
     state.timer.schedule((PATTERNS, group_id), now.monotonic_ms + 1)
 
 
 def continue_search(
     state: GroupsState, group_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Go on; at the end, a pattern that stands for other topics than before begins an epoch."""
+    """Run the next step of a search. If the final result has changed, start a new group epoch."""
     group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
     if group is None or search is None:
         return
@@ -79,12 +79,12 @@ def continue_search(
     forget_unused(draft)
     if draft.group is not group:
         begin_epoch(state, draft)
-        # Should these records be refused, the next search finds the same once more.
+        # Force another search, in case the log rejects these records.
         search.names_version = _UNKNOWN_VERSION
 
 
 def forget_unused(draft: GroupDraft[ConsumerGroup]) -> None:
-    """Forget what patterns stand for that no member subscribes by."""
+    """Delete the stored results of patterns that no member subscribes to."""
     group = draft.group
     if group.patterns:
         for pattern in sorted(group.patterns.keys() - group.used_patterns()):

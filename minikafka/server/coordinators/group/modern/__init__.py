@@ -1,7 +1,9 @@
-"""What consumer, share and streams groups have in common: the coordinator makes the assignment.
+"""The base of consumer, share and streams groups, whose assignment the coordinator computes.
 
-`group` and `member` are the state, all of it in the log; `kind` names a kind's records and configs,
-and a `group_draft` collects the records of one decision. A change of members or topics begins an
-epoch (`membership`), for which a `target_assignment` is made, and with each heartbeat
-`reconciliation` takes a member a step towards it. `timers` finds those that fall behind.
+`group` and `member` hold the state, all of which is stored in the log. `kind` defines the record
+types and configs of each kind of group, and `group_draft` collects the records of one operation.
+
+A change of members or topics starts a new group epoch (`membership`) and leads to a new
+`target_assignment`. With each heartbeat, `reconciliation` moves the member one step towards its
+target. `timers` finds the members that miss their deadlines.
 """

@@ -1,13 +1,13 @@
-"""A modern group: members, epochs, the target assignment, and who has what (KIP-848).
+"""The state of a modern group: its members, epochs and assignments (KIP-848).
 
-    Empty        no members; offsets may be kept
-    Assigning    something has changed since the target assignment was made
-    Reconciling  members are on their way to the target assignment
-    Stable       everybody has what it should have
+    Empty        The group has no members but may have offsets.
+    Assigning    The group has changed since the target assignment was computed.
+    Reconciling  Some members have not reached the target assignment yet.
+    Stable       Every member has reached its target assignment.
 
-The *group epoch* grows with every change of members, subscriptions and topics; the *assignment
-epoch* is the group epoch that the target assignment was made for; a member's epoch is the last
-assignment epoch that it has reached. All of it is in the log: `replay` makes it.
+The *group epoch* increases with every change of members, subscriptions or topics. The *assignment
+epoch* is the group epoch for which the target assignment was computed. A *member epoch* is the last
+assignment epoch that the member has reached. `replay` rebuilds all of this state from the log.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ NOT_CHECKED = -1
 
 
 class ModernGroup(Generic[MemberT]):
-    """The state of one group. Its dictionaries hold values, so that copies are flat."""
+    """The state of one modern group. Dictionary values are never mutated, so copies are shallow."""
 
     __slots__ = (
         "assignment_epoch",
@@ -60,19 +60,19 @@ class ModernGroup(Generic[MemberT]):
         self.group_id = group_id
         self.epoch = FIRST_EPOCH
         self.metadata_hash = 0
-        """Of the group's topics, when the epoch began."""
+        """The hash of the metadata of the group's topics at the start of the group epoch."""
         self.checked_version = NOT_CHECKED
-        """The version of the `TopicsView` with which that hash was last found to be right."""
+        """The `TopicsView` version at which `metadata_hash` was last confirmed to be current."""
         self.assignment_epoch = FIRST_EPOCH
         self.assignment_wall_ms = 0
         self.members: dict[str, MemberT] = {}
         self.targets: dict[str, Target] = {}
-        """The target assignment, by member id."""
+        """The target assignment of each member, by member id."""
         self.owners: dict[Hashable, str] = {}
-        """The member ids of those who have one of the `claims`, or have to give it up still."""
+        """The member that holds each of the `claims`, including those that it has yet to revoke."""
 
     def copy(self) -> Self:
-        """One that can be changed independently."""
+        """Return a copy of the group that can be changed without affecting the original."""
         made = copy(self)
         for name in (*ModernGroup.__slots__, *self.__slots__):
             if isinstance(value := getattr(self, name), dict):
@@ -81,7 +81,7 @@ class ModernGroup(Generic[MemberT]):
 
     @property
     def state(self) -> str:
-        """The state, by the name that clients are told."""
+        """The name of the group's state, as reported to clients."""
         if not self.members:
             return EMPTY
         if self.epoch > self.assignment_epoch:
@@ -91,7 +91,7 @@ class ModernGroup(Generic[MemberT]):
         return RECONCILING
 
     def member(self, member_id: str) -> MemberT:
-        """The member. Raises KafkaError 25."""
+        """Return the member with this id. Raises UNKNOWN_MEMBER_ID if there is none."""
         member = self.members.get(member_id)
         if member is None:
             raise KafkaError(
@@ -103,33 +103,33 @@ class ModernGroup(Generic[MemberT]):
     # -- topics -----------------------------------------------------------------------------------
 
     def subscribed_topics(self, member: MemberT) -> frozenset[str]:
-        """The topics that a member asks for; some may not exist."""
+        """Return the topics that a member subscribes to, including those that do not exist."""
         return frozenset(member.metadata.subscribed_topic_names)
 
     def all_subscribed_topics(self) -> frozenset[str]:
-        """The topics that somebody asks for."""
+        """Return the topics that at least one member subscribes to."""
         return frozenset().union(*{self.subscribed_topics(each) for each in self.members.values()})
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether offsets of `topic` are in use by members."""
+        """Return whether any member subscribes to `topic`."""
         return any(topic in self.subscribed_topics(member) for member in self.members.values())
 
     def hash_topics(self, topics: TopicsView) -> int:
-        """What `metadata_hash` would be in an epoch that begins now."""
+        """Compute the hash of the current metadata of the group's topics."""
         return topics.metadata_hash(self.all_subscribed_topics())
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """Under what assignments list the partitions of a topic."""
+        """Return the key under which assignments list the partitions of a topic."""
         return topic_id
 
-    # -- who has what -----------------------------------------------------------------------------
+    # -- ownership --------------------------------------------------------------------------------
 
     def claims(self, member: MemberT, source: Source, index: int) -> Iterable[Hashable]:
-        """What no other member may have while this one has that partition."""
+        """Return the keys that a member holds exclusively while it owns the given partition."""
         return ((source, index),)
 
     def is_free_for(self, member: MemberT, source: Source, index: int) -> bool:
-        """Whether no other member stands in the way of this one's getting that partition."""
+        """Return whether the member can take the partition without conflicting with another."""
         own = member.member_id
         return all(self.owners.get(each, own) == own for each in self.claims(member, source, index))
 
@@ -140,11 +140,11 @@ class ModernGroup(Generic[MemberT]):
     # -- records ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord) -> None:
-        """Take in one record of this group.
+        """Apply one record to this group.
 
-        After compaction the records of a group stand in the order of their last change, so each is
-        taken for itself: a member's partitions may come before its subscription, and tombstones for
-        what was never seen.
+        Compaction leaves a group's records in the order of their last change, so each record must
+        be applied independently. For example, a member's assignment may precede its subscription,
+        and a tombstone may refer to an unknown key.
         """
         types = self.kind.records
         key: Any = record.key
@@ -179,7 +179,7 @@ class ModernGroup(Generic[MemberT]):
             self._release(member)
         elif value is None:
             return
-        # Without a member, its subscription has changed since and stands behind this record.
+        # If the member is unknown, its metadata record follows later in the compacted log.
         metadata = types.member_value() if member is None else member.metadata
         assignment = CurrentAssignment() if value is None else types.read_current(value)
         self._admit(self.member_type(member_id, metadata, assignment))
@@ -194,26 +194,26 @@ class ModernGroup(Generic[MemberT]):
                 del self.owners[claim]
 
     def epoch_value(self, epoch: int, metadata_hash: int) -> Any:
-        """The value of the record that begins an epoch."""
+        """Build the value of the record that starts a group epoch."""
         return self.kind.records.epoch_value(epoch=epoch, metadata_hash=metadata_hash)
 
     def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
-        """The records that remove what the group has kept about topics that are gone."""
+        """Return the records that delete the group's stored information about deleted topics."""
         return ()
 
     def member_tombstones(self, member_id: str) -> Iterator[CoordinatorRecord]:
-        """The member is gone."""
+        """Yield the tombstones that delete a member."""
         types = self.kind.records
         for key_type in (types.current_key, types.target_key, types.member_key):
             yield CoordinatorRecord(key_type(group_id=self.group_id, member_id=member_id), None)
 
     def tombstones(self) -> Iterator[CoordinatorRecord]:
-        """The group is gone with its members; the tombstone of its epoch ends it."""
+        """Yield the tombstones that delete the group and its members. The epoch record is last."""
         for member_id in self.members:
             yield from self.member_tombstones(member_id)
         for key in self._keys():
             yield CoordinatorRecord(key, None)
 
     def _keys(self) -> Iterable[Message]:
-        """Of the records that are no member's, in the order in which Kafka deletes them."""
+        """Return the keys of the group-level records, in the order in which Kafka deletes them."""
         raise NotImplementedError

@@ -1,4 +1,4 @@
-"""The changes that one operation makes to a modern group, before they are written."""
+"""Collects the changes that one operation makes to a modern group before they are written."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
 
 class GroupDraft(Generic[GroupT]):
-    """`group` is what the group will be once the records of this decision are in the log.
+    """A preview of a group with the records of the current decision already applied.
 
-    One decision takes several steps (a subscription, the epoch that it begins, a target assignment,
-    the member's part of it), each on what the one before has made. Until the first record, `group`
-    is the group itself; from then on a copy.
+    One heartbeat can change a subscription, the group epoch, the target assignment and the member's
+    assignment, and each step needs the result of the previous one. `group` is the real group until
+    the first record is added, and a copy afterwards.
     """
 
     __slots__ = ("_decision", "_is_copy", "group")
@@ -31,7 +31,7 @@ class GroupDraft(Generic[GroupT]):
         self._is_copy = False
 
     def write(self, record: CoordinatorRecord) -> None:
-        """Decide this record."""
+        """Add a record to the decision and apply it to the draft."""
         if not self._is_copy:
             self.group = self.group.copy()
             self._is_copy = True
@@ -39,15 +39,15 @@ class GroupDraft(Generic[GroupT]):
         self._decision.records.append(record)
 
     def set(self, key_type: type[Any], value: Message | None, **key: str) -> None:
-        """Decide a record whose key has the group's id, and these fields beside it."""
+        """Add a record whose key consists of the group id and the fields in `key`."""
         self.write(CoordinatorRecord(key_type(group_id=self.group.group_id, **key), value))
 
     def set_epoch(self, epoch: int, metadata_hash: int) -> None:
-        """The group epoch, with what the topics were like when it began."""
+        """Record a new group epoch with the current hash of the group's topics."""
         self.set(self.group.kind.records.epoch_key, self.group.epoch_value(epoch, metadata_hash))
 
     def set_metadata(self, member_id: str, metadata: Message) -> bool:
-        """Who a member is, and what it subscribes to; false if that is nothing new."""
+        """Record a member's identity and subscription. Return False if they are unchanged."""
         before = self.group.members.get(member_id)
         if before is not None and (before.metadata is metadata or before.metadata == metadata):
             return False
@@ -55,22 +55,22 @@ class GroupDraft(Generic[GroupT]):
         return True
 
     def set_target(self, member_id: str, target: Target) -> None:
-        """What a member shall have."""
+        """Record a member's target assignment."""
         types = self.group.kind.records
         self.set(types.target_key, types.write_target(target), member_id=member_id)
 
     def set_target_epoch(self, epoch: int, wall_ms: int) -> None:
-        """The target assignment is complete."""
+        """Record the assignment epoch, which marks the target assignment as complete."""
         types = self.group.kind.records
         value = types.target_epoch_value(assignment_epoch=epoch, assignment_timestamp=wall_ms)
         self.set(types.target_epoch_key, value)
 
     def set_assignment(self, member_id: str, assignment: CurrentAssignment) -> None:
-        """What a member has."""
+        """Record a member's current assignment."""
         types = self.group.kind.records
         self.set(types.current_key, types.write_current(assignment), member_id=member_id)
 
     def remove_member(self, member_id: str) -> None:
-        """What it had is free at once."""
+        """Remove a member, which releases its partitions immediately."""
         for tombstone in self.group.member_tombstones(member_id):
             self.write(tombstone)

@@ -1,4 +1,4 @@
-"""The refusals that heartbeats of all modern groups share."""
+"""Heartbeat validation that consumer, share and streams groups have in common."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ LEAVE_EPOCH = -1
 
 
 def require(condition: bool, reason: str) -> None:
-    """Raises KafkaError 42 with this reason."""
+    """Raise INVALID_REQUEST with the message `reason` if `condition` is false."""
     if not condition:
         raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
 
 
 def check_names(group_id: str, member_id: str | None, rack_id: str | None) -> None:
-    """Raises KafkaError 42 if one that is given is empty, or blank."""
+    """Raise INVALID_REQUEST if any of the ids is empty or blank. None is allowed."""
     require(bool(group_id.strip()), "GroupId can't be empty.")
     require(member_id is None or bool(member_id.strip()), "MemberId can't be empty.")
     require(rack_id is None or bool(rack_id.strip()), "RackId can't be empty.")
 
 
 def check_epoch(group: ModernGroup[Any], member: ModernMember, received: int, owned: Owned) -> None:
-    """Raises KafkaError 110 unless the member is where we believe it to be.
+    """Raise FENCED_MEMBER_EPOCH unless the received epoch is the member's current epoch.
 
-    The answer with a new epoch may have been lost: who comes with the previous one, and has nothing
-    that it may not have, goes on.
+    The response with the new epoch may have been lost. The previous epoch is therefore accepted
+    too, if the member owns only partitions that are still assigned to it.
     """
     assignment = member.assignment
     current = assignment.epoch

@@ -1,4 +1,4 @@
-"""A kind of modern group: the keys of its configs, and its types of the records that all have."""
+"""Describes a kind of modern group by its config names and record types."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class RecordTypes(NamedTuple):
-    """Key and value of five records; assignments are converted on their way in and out."""
+    """The key and value types of the five common records, with converters for assignments."""
 
     epoch_key: type[Any]
     epoch_value: type[Any]
@@ -29,7 +29,11 @@ class RecordTypes(NamedTuple):
 
 
 class GroupKind(NamedTuple):
-    """`name` is its type and its protocol in ListGroups. The size is a setting of the broker."""
+    """The config names and record types of consumer, share or streams groups.
+
+    ListGroups reports `name` as both the group type and the protocol type. `max_size_key` is a
+    broker setting, while the other keys are group configs.
+    """
 
     name: str
     session_timeout_key: str

@@ -1,6 +1,6 @@
-"""A member of a modern group: what it has said of itself, and which partitions it has.
+"""The state of a member of a modern group: its metadata and its current assignment.
 
-Both are values: a record replaces the one or the other, nothing changes them in place.
+Both are treated as immutable. A record replaces one of them as a whole.
 """
 
 from __future__ import annotations
@@ -11,52 +11,54 @@ from enum import IntEnum
 from typing import Any, Final, NamedTuple, TypeAlias
 
 Source: TypeAlias = Any
-"""What has partitions: a topic, by its id; in a streams group a subtopology, in one role."""
+"""The key that partitions are listed under: a topic id, or a streams task role and subtopology."""
 Target: TypeAlias = dict[Source, list[int]]
-"""A member's part of the target assignment."""
+"""One member's part of the target assignment."""
 Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
-"""Source -> partition -> the member epoch at which it was assigned."""
+"""The member epoch at which each partition was assigned, by source and partition."""
 
 _NO_PARTITIONS: Final[Mapping[Source, Mapping[int, int]]] = {}
 
 
 def with_epochs(indexes: Sequence[int], epochs: Sequence[int] | None = None) -> dict[int, int]:
-    """Partitions as a record lists them. Where it does not tell when they were assigned, as before
-    Kafka 4.3, that was in epoch 0, "long ago"."""
+    """Map each partition of a record to the epoch at which it was assigned.
+
+    Records from before Kafka 4.3 have no such epochs, so 0 is used.
+    """
     return dict(zip(indexes, epochs, strict=True)) if epochs else dict.fromkeys(indexes, 0)
 
 
 class MemberState(IntEnum):
-    """How far a member is on its way to its target, by the number in a consumer's record."""
+    """A member's reconciliation state. The values are those stored in consumer group records."""
 
     STABLE = 0
     UNREVOKED_PARTITIONS = 1
-    """It was told to give partitions up and has not said yet that it did."""
+    """The member must revoke partitions and has not confirmed the revocation yet."""
     UNRELEASED_PARTITIONS = 2
-    """It waits for partitions that others still have."""
+    """The member is waiting for partitions that other members still own."""
 
     @classmethod
     def _missing_(cls, value: object) -> MemberState:
-        """A state of the future stands for "not there yet": the next heartbeat takes it on."""
+        """Treat a state from a newer version as unreconciled, so the next heartbeat resolves it."""
         return cls.UNRELEASED_PARTITIONS
 
 
 class CurrentAssignment(NamedTuple):
-    """The partitions that a member may consume, and those that it has to give up."""
+    """The partitions that a member may consume and the partitions that it must revoke."""
 
     epoch: int = 0
     previous_epoch: int = -1
-    """A member whose answer was lost comes with this one."""
+    """The epoch that the member still sends if it missed the last response."""
     state: MemberState = MemberState.STABLE
     partitions: Partitions = _NO_PARTITIONS
     revoking: Partitions = _NO_PARTITIONS
 
     def held_since_start(self) -> Partitions:
-        """The partitions at assignment epoch 0, for a static member that starts over (KIP-1251)."""
+        """Return the partitions with assignment epoch 0, for a static member (KIP-1251)."""
         return {source: dict.fromkeys(held, 0) for source, held in self.partitions.items()}
 
     def has_same_partitions(self, other: CurrentAssignment) -> bool:
-        """Whether the member need not be told."""
+        """Return whether both assignments have the same partitions, ignoring epochs."""
         mine, others = self.partitions, other.partitions
         return mine is others or (
             mine.keys() == others.keys()
@@ -64,21 +66,21 @@ class CurrentAssignment(NamedTuple):
         )
 
     def held(self) -> Iterator[tuple[Source, int]]:
-        """What nobody else may have: also what is not given up yet."""
+        """Yield the partitions that the member owns, including those that it has yet to revoke."""
         for partitions in (self.partitions, self.revoking):
             for source, indexes in partitions.items():
                 for index in indexes:
                     yield source, index
 
     def held_by_source(self) -> dict[Source, list[int]]:
-        """The same, by source."""
+        """Return the partitions that the member owns or has yet to revoke, grouped by source."""
         found: dict[Source, list[int]] = {}
         for source, index in self.held():
             found.setdefault(source, []).append(index)
         return found
 
     def covers(self, owned: Mapping[Source, Collection[int]]) -> bool:
-        """Whether all of `owned` may be consumed by this member."""
+        """Return whether all partitions in `owned` are part of this assignment."""
         return all(
             self.partitions.get(source, {}).keys() >= set(indexes)
             for source, indexes in owned.items()
@@ -87,7 +89,7 @@ class CurrentAssignment(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ModernMember:
-    """One member. `metadata` is the value of its last record: never change it."""
+    """A member of a modern group. `metadata` is a record's value and must not be modified."""
 
     member_id: str
     metadata: Any
@@ -95,20 +97,20 @@ class ModernMember:
 
     @property
     def instance_id(self) -> str | None:
-        """The name of a static member; only consumer groups have such."""
+        """The instance id of a static member, or None. Only consumer groups have static members."""
         return None
 
     @property
     def own_session_timeout_ms(self) -> int | None:
-        """None where the group's holds."""
+        """The member's individual session timeout, or None if the group's timeout applies."""
         return None
 
     @property
     def is_classic(self) -> bool:
-        """Whether it came with JoinGroup, as members of consumer groups may."""
+        """Whether this is a consumer group member that uses the classic protocol."""
         return self.own_session_timeout_ms is not None
 
     def has_reached(self, assignment_epoch: int) -> bool:
-        """Whether it has what the target assignment of that epoch gives it."""
+        """Return whether the member is fully reconciled with the given assignment epoch."""
         assignment = self.assignment
         return assignment.state is MemberState.STABLE and assignment.epoch == assignment_epoch

@@ -1,8 +1,8 @@
-"""Members of a modern group join, change and leave; the epochs and assignments that follow.
+"""Membership changes in modern groups, and the epochs and assignments that result from them.
 
-A change of subscriptions or topics begins a group epoch. When a target assignment for it is due,
-the next heartbeat makes it, whichever member sends it. Each member takes its next step towards the
-target with its own heartbeat.
+A change of subscriptions or topics starts a new group epoch. Once a new target assignment is due,
+the next heartbeat from any member computes it. Each member then moves towards its target with its
+own heartbeats.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def require_room(state: GroupsState, group: ModernGroup[Any], member_id: str) -> None:
-    """Raises KafkaError 81 when this is no member, and the group has no place for one more."""
+    """Raise GROUP_MAX_SIZE_REACHED if the member is new and the group is full."""
     if member_id in group.members:
         return
     max_size = state.settings.value(group.kind.max_size_key)
@@ -39,12 +39,12 @@ def require_room(state: GroupsState, group: ModernGroup[Any], member_id: str) ->
 
 
 def begin_epoch(state: GroupsState, draft: GroupDraft[Any]) -> None:
-    """The target assignment is outdated from now on."""
+    """Start a new group epoch, which makes the target assignment outdated."""
     draft.set_epoch(draft.group.epoch + 1, draft.group.hash_topics(state.topics))
 
 
 def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
-    """Whether the group's topics are other ones than when its epoch began."""
+    """Return whether the metadata of the group's topics has changed since its epoch began."""
     if group.checked_version == state.topics.version:
         return False
     if group.hash_topics(state.topics) != group.metadata_hash:
@@ -56,7 +56,7 @@ def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
 def next_assignment(
     group: ModernGroup[Any], member: ModernMember, owned: Owned
 ) -> CurrentAssignment:
-    """A member's next step towards its target."""
+    """Return the member's assignment after one reconciliation step towards its target."""
     target = group.targets.get(member.member_id, {})
     is_free = partial(group.is_free_for, member)
     return reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
@@ -70,11 +70,14 @@ def next_assignment_of_subscriber(
     *,
     resubscribes: bool,
 ) -> CurrentAssignment:
-    """The same where members choose their topics: an outdated target may have some that this one
-    does not read any more."""
+    """Return the next assignment of a consumer or share group member.
+
+    Unlike `next_assignment`, this ignores topics in an outdated target that the member no longer
+    subscribes to.
+    """
     if not resubscribes:
         if member.has_reached(group.assignment_epoch):
-            return member.assignment  # the usual heartbeat
+            return member.assignment  # This is the common case.
         if group.epoch <= group.assignment_epoch:
             return next_assignment(group, member, owned)
     subscribed = set(state.topics.ids(group.subscribed_topics(member)).values())
@@ -92,7 +95,7 @@ def set_assignment(
     assignment: CurrentAssignment,
     now: CurrentTime,
 ) -> None:
-    """Give a member these partitions; what it must give up it must do in its rebalance timeout."""
+    """Record a member's new assignment, and start its rebalance timeout if it must revoke."""
     if assignment is member.assignment or assignment == member.assignment:
         return
     draft.set_assignment(member.member_id, assignment)
@@ -103,13 +106,13 @@ def set_assignment(
 def schedule_rebalance_timeout(
     state: GroupsState, group_id: str, member: ModernMember, now_ms: int
 ) -> None:
-    """The member has to do its part in this time, or it is taken out."""
+    """Start the rebalance timeout, after which an unresponsive member is removed."""
     due_ms = now_ms + member.metadata.rebalance_timeout_ms
     state.timer.schedule((REBALANCE, group_id, member.member_id), due_ms)
 
 
 def remove_members(state: GroupsState, draft: GroupDraft[Any], member_ids: Collection[str]) -> None:
-    """Take members out; a group epoch begins."""
+    """Remove members from the group and start a new group epoch."""
     for member_id in member_ids:
         draft.remove_member(member_id)
     begin_epoch(state, draft)

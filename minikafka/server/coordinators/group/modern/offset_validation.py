@@ -1,4 +1,4 @@
-"""Checks who commits and fetches the offsets of a modern group: member id and epoch."""
+"""Validates the member id and epoch of offset commits and fetches for modern groups."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def require_offsets(group: ModernGroup[Any]) -> None:
-    """Raises KafkaError 69 for a share group, whose progress the share coordinator keeps."""
+    """Raise GROUP_ID_NOT_FOUND for a share group, which has no committed offsets."""
     if not group.kind.commits_offsets:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
 
@@ -23,11 +23,11 @@ def require_offsets(group: ModernGroup[Any]) -> None:
 def check_commit(
     group: ModernGroup[Any], member_id: str, epoch: int, partitions: Iterable[tuple[str, UUID, int]]
 ) -> None:
-    """A member may commit what it likes in its present epoch, and in an older one what it has had
-    since then; administrators may while there are no members.
+    """Check that a client may commit offsets for the given (topic, topic id, index) partitions.
 
-    `partitions` are (topic, topic id, index). Raises KafkaError 22 or 113 (for classic members the
-    one, for others the other), 25.
+    With its current epoch, a member may commit any partition. With an older epoch, it may commit
+    only partitions that it has owned since that epoch. Admin clients may commit while the group is
+    empty. Raises UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH (ILLEGAL_GENERATION for classic members).
     """
     if epoch < 0 and not group.members:
         return
@@ -44,11 +44,14 @@ def check_commit(
         raise _stale(member)
 
 
-_NEVER = 1 << 31  # above all epochs
+_NEVER = 1 << 31  # Greater than any epoch.
 
 
 def _assigned_at(member: ModernMember, source: Source, index: int) -> int:
-    """A partition that is being revoked is still the member's: that is when it commits."""
+    """Return the epoch at which a partition was assigned to the member, or `_NEVER`.
+
+    Partitions that are being revoked count too, because members commit during revocation.
+    """
     held = member.assignment.partitions, member.assignment.revoking
     return min(each.get(source, {}).get(index, _NEVER) for each in held)
 
@@ -59,9 +62,10 @@ def _stale(member: ModernMember) -> KafkaError:
 
 
 def check_fetch(group: ModernGroup[Any], member_id: str | None, epoch: int) -> None:
-    """Members have to be up to date; who names no member is an administrator.
+    """Check that a member fetches offsets with its current epoch.
 
-    Raises KafkaError 22, 25, 113.
+    Requests from admin clients have no member id and are always allowed. Raises UNKNOWN_MEMBER_ID
+    or STALE_MEMBER_EPOCH (ILLEGAL_GENERATION for classic members).
     """
     if (member_id is None and epoch < 0) or not group.kind.commits_offsets:
         return

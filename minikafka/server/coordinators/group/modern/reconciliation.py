@@ -1,7 +1,7 @@
-"""How a member comes from what it has to what the target assignment gives it (KIP-848).
+"""Moves a member from its current assignment to its target assignment (KIP-848).
 
-First it gives up what it must lose, and says so; only then it reaches the target's epoch and gets
-what is new, as soon as nobody else has it.
+The member first revokes the partitions that it loses and confirms the revocation. It then advances
+to the target's epoch and receives each new partition once no other member owns it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.member import Partitions, Source, Target
 
 Owned: TypeAlias = "Mapping[Source, Collection[int]] | None"
-"""What a member says that it has; None when it says nothing, because nothing has changed."""
+"""The partitions that a member reports owning, or None if they have not changed."""
 
 
 def reconcile(
@@ -26,9 +26,9 @@ def reconcile(
     owned: Owned,
     is_free: Callable[[Source, int], bool],
 ) -> CurrentAssignment:
-    """The next step of a member, or `current` when there is none yet.
+    """Return the member's next assignment, or `current` if the member cannot advance yet.
 
-    `is_free` says whether nobody else has a partition.
+    `is_free` returns whether no other member owns a partition.
     """
     epoch = current.epoch
     if current.state is MemberState.STABLE and epoch == target_epoch:
@@ -58,8 +58,11 @@ def reconcile(
 def drop_topics(
     current: CurrentAssignment, subscribed: Collection[Source], owned: Owned
 ) -> CurrentAssignment:
-    """A member has other topics now: take from it what it does not read any more, even if there is
-    no new target yet or it is still giving up other partitions."""
+    """Revoke the partitions of topics that the member no longer subscribes to.
+
+    This happens even if there is no new target yet or the member is still revoking other
+    partitions.
+    """
     wanted = {each: list(had) for each, had in current.partitions.items() if each in subscribed}
     kept, dropped = _split(current, wanted)
     if not dropped:
@@ -78,7 +81,7 @@ def drop_topics(
 def _split(
     current: CurrentAssignment, target: Target
 ) -> tuple[dict[Source, dict[int, int]], dict[Source, dict[int, int]]]:
-    """What the member has and may keep, and what it has to give up."""
+    """Split the member's partitions into those that it keeps and those that it must revoke."""
     kept: dict[Source, dict[int, int]] = {}
     revoking: dict[Source, dict[int, int]] = {}
     for source, epochs in current.partitions.items():
@@ -90,7 +93,7 @@ def _split(
 
 
 def _owns_any(owned: Owned, partitions: Partitions) -> bool:
-    """Whether the member still has some of these; who says nothing still has all of them."""
+    """Return whether the member still owns any of the partitions. `owned=None` means all."""
     if owned is None:
         return bool(partitions)
     return any(

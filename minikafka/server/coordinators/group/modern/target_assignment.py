@@ -1,4 +1,4 @@
-"""The target assignment of a modern group: when a new one is due, and how it is written."""
+"""Decides when a modern group needs a new target assignment, and records the assignment."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ if TYPE_CHECKING:
 
 
 def is_due(state: GroupsState, group: ModernGroup[Any], now: CurrentTime) -> bool:
-    """Whether there is something to assign, and the last assignment is old enough."""
+    """Return whether the target assignment is outdated and the assignment interval has passed."""
     if group.epoch <= group.assignment_epoch:
         return False
     interval_ms = state.configs.number(group.group_id, group.kind.assignment_interval_key)
-    # A wall clock may be set back.
+    # The elapsed time is negative if the wall clock was set back.
     return not 0 <= now.wall_ms - group.assignment_wall_ms < interval_ms
 
 
 def write(draft: GroupDraft[Any], targets: Mapping[str, Target], now: CurrentTime) -> None:
-    """Make `targets`, by member id, the target assignment of the present group epoch."""
+    """Record `targets`, keyed by member id, as the target assignment of the current group epoch."""
     group = draft.group
     for member_id, target in targets.items():
         if target != group.targets.get(member_id):

@@ -1,7 +1,7 @@
-"""Deadlines of modern groups: silent members, and members that give nothing up.
+"""The session and rebalance timeouts of members of modern groups.
 
-A deadline is not taken back when it is met: what falls due is looked at by what is true then. So an
-append that fails leaves nobody unwatched.
+A timer is not cancelled when the member meets its deadline. Instead, the member's state is checked
+when the timer fires. A failed append therefore never leaves a member without a timer.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.timer import Key
 
 _RETRY_MS = 1000
-"""How long after a failed append a member is taken out again."""
+"""The delay before a member's removal is retried if its records could not be appended."""
 
 
 def watch_members(state: GroupsState, group: ModernGroup[Any], now_ms: int) -> None:
-    """The group has just been loaded: from now on its members must show that they live."""
+    """Start the session and rebalance timers of a newly loaded group's members."""
     for member in group.members.values():
         state.extend_modern_session(group, member, now_ms)
         if member.assignment.state is MemberState.UNREVOKED_PARTITIONS:
@@ -34,7 +34,10 @@ def watch_members(state: GroupsState, group: ModernGroup[Any], now_ms: int) -> N
 def overdue_members(
     state: GroupsState, group: ModernGroup[Any], expired: Key, decision: Decision, now_ms: int
 ) -> dict[str, None]:
-    """Who is out by the deadline `expired`, or by another that is due: they make one epoch."""
+    """Return the members that have missed the deadline `expired` or any other deadline.
+
+    They are removed together, so that the group epoch increases only once.
+    """
     overdue: dict[str, None] = {}
     for member_id, member in group.members.items():
         owes_step = member.is_classic or member.assignment.state is MemberState.UNREVOKED_PARTITIONS

@@ -1,1 +1,1 @@
-"""Committed offsets: commits, also in transactions, fetches and expiry."""
+"""Commits, fetches and expires the offsets of groups, including transactional offsets."""

@@ -1,7 +1,7 @@
-"""OffsetCommit and OffsetDelete: decides which offsets of a group are stored and deleted.
+"""OffsetCommit and OffsetDelete, which store and delete a group's offsets.
 
-`records` makes the records, `replay` puts them into the state. The caller has looked topics up:
-every topic here exists, with its name and its id.
+The `records` module builds the records, and `replay` applies them to the state. The API handlers
+have already removed unknown topics from the requests.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _NO_RETENTION = -1
 
 
 class OffsetWriter(NamedTuple):
-    """Adds the records of one commit to its decision, in a transaction or without."""
+    """Adds the records of one offset commit, transactional or not, to a decision."""
 
     state: GroupsState
     group_id: str
@@ -67,9 +67,9 @@ class OffsetWriter(NamedTuple):
         topic_id: UUID,
         partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition,
     ) -> int:
-        """Add the offset of one partition; returns the partition's error code, 0 or 12."""
+        """Add one partition's offset record. Return NONE or OFFSET_METADATA_TOO_LARGE as a code."""
         metadata = partition.committed_metadata or ""
-        # Despite its name the limit counts Java's characters: those beyond U+FFFF are two.
+        # Despite its name, the limit counts UTF-16 code units, as Java does.
         length = len(metadata.encode("utf-16-le", "surrogatepass")) // 2 if metadata else 0
         if length > self.state.settings.offset_metadata_max_bytes:
             return int(ErrorCode.OFFSET_METADATA_TOO_LARGE)
@@ -94,7 +94,11 @@ def commit(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide an OffsetCommit. Raises KafkaError 22, 25, 27, 35, 69, 82, 113 for all of it."""
+    """Handle an OffsetCommit request.
+
+    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS, UNSUPPORTED_VERSION,
+    GROUP_ID_NOT_FOUND, FENCED_INSTANCE_ID or STALE_MEMBER_EPOCH for the whole request.
+    """
     group = state.groups.get(request.group_id)
     modern = state.modern_groups.get(request.group_id)
     if modern is not None:
@@ -103,7 +107,7 @@ def commit(
         validate_offset_commit(group, request)
         member = group.members.get(request.member_id)
         if member is not None:
-            # Committing is a sign of life, too.
+            # A commit also counts as a heartbeat.
             state.extend_session(group, member, now.monotonic_ms)
     elif request.generation_id_or_member_epoch >= 0:
         if version >= _GROUP_NOT_FOUND_SINCE:
@@ -131,7 +135,11 @@ def commit(
 def _check_commit_to_modern_group(
     group: ModernGroup[Any], request: OffsetCommitRequest, version: int
 ) -> None:
-    """Raises KafkaError 22, 25, 69, 113; 35 if a member uses a version without epochs."""
+    """Validate an offset commit to a modern group.
+
+    Raises UNSUPPORTED_VERSION if a non-classic member uses a request version without member epochs,
+    and otherwise the errors of `require_offsets` and `check_commit`.
+    """
     require_offsets(group)
     member = group.members.get(request.member_id)
     if version < _MEMBER_EPOCH_SINCE and member is not None and not member.is_classic:
@@ -145,9 +153,9 @@ def _check_commit_to_modern_group(
 
 
 def validate_offset_commit(group: ClassicGroup, request: OffsetCommitRequest) -> None:
-    """Only members of the present generation may commit, or anybody while there is none.
+    """Check that the sender is a member of the current generation, or that the group is empty.
 
-    Raises KafkaError 22, 25, 27, 82.
+    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS or FENCED_INSTANCE_ID.
     """
     generation, member_id = request.generation_id_or_member_epoch, request.member_id
     if generation < 0 and group.state is GroupState.EMPTY:
@@ -157,21 +165,21 @@ def validate_offset_commit(group: ClassicGroup, request: OffsetCommitRequest) ->
     group.check_member(member_id, request.group_instance_id)
     group.check_generation(generation)
     if group.state is GroupState.COMPLETING_REBALANCE:
-        # The generation is right, yet nobody has been assigned anything in it.
+        # The generation is current, but its partitions have not been assigned yet.
         raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
 
 
 def delete(
     state: GroupsState, request: OffsetDeleteRequest, waiter: Waiter, decision: Decision
 ) -> None:
-    """Decide an OffsetDelete. Raises KafkaError 68, 69 for all of it."""
+    """Handle an OffsetDelete request. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND."""
     group = state.modern_groups.get(request.group_id) or state.groups.get(request.group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     if not isinstance(group, ClassicGroup):
         require_offsets(group)
     elif not _can_tell_topics(group):
-        # Nobody can tell what such members read.
+        # The coordinator cannot decode which topics the members of other protocols use.
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
     topics = [_delete_topic(state, group, topic, decision) for topic in request.topics]
     decision.answer(waiter, OffsetDeleteResponse(topics=topics))
@@ -182,7 +190,10 @@ def _can_tell_topics(group: ClassicGroup) -> bool:
 
 
 def remove_topics(state: GroupsState, names: Collection[str], decision: Decision) -> None:
-    """Tombstones for the offsets of all groups in these topics, also in open transactions."""
+    """Add tombstones for every group's committed and pending offsets in the given topics.
+
+    One call deletes at most `TOMBSTONES_AT_ONCE` committed offsets.
+    """
     committed = (
         (group_id, name, index)
         for group_id, topics in state.offsets.items()

@@ -1,8 +1,9 @@
-"""Expiry of committed offsets, and of groups that have neither members nor offsets.
+"""Expires committed offsets, and deletes groups that have neither members nor offsets.
 
-A group without members keeps its offsets for `offsets.retention.minutes` from when its last member
-left; a consumer that never joins, from its last commit. A group with members loses only offsets of
-topics that none of them reads, that long after their commit. Share groups never expire.
+An empty classic group keeps its offsets for `offsets.retention.minutes` after its last member left.
+For modern groups and for consumers that never join a group, that period starts at the commit. A
+group with members loses only offsets of topics that no member subscribes to. Share groups never
+expire.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _MS_PER_MINUTE = 60_000
 def expire_offsets(
     state: GroupsState, group_ids: Iterable[str], decision: Decision, now: CurrentTime
 ) -> None:
-    """Tombstones for what has expired, group by group."""
+    """Add tombstones for the given groups' expired offsets and for groups left empty."""
     for group_id in group_ids:
         if any(state.pending_offsets.partitions(group_id)):
             continue
@@ -54,7 +55,7 @@ def _expire_group(
 def _expire_modern_group(
     state: GroupsState, group: ModernGroup[Any], decision: Decision, now: CurrentTime
 ) -> None:
-    """An offset is kept from its commit on, and while members read its topic."""
+    """Expire a modern group's offsets by commit time, except those of subscribed topics."""
     used = group.all_subscribed_topics()
 
     def retained_since(topic: str, value: OffsetCommitValue) -> int | None:
@@ -72,7 +73,7 @@ def _expire(
     decision: Decision,
     now: CurrentTime,
 ) -> int:
-    """Tombstones for the expired offsets of a group; how many offsets are left."""
+    """Add tombstones for a group's expired offsets and return the number of remaining offsets."""
     retention_ms = state.settings.offsets_retention_minutes * _MS_PER_MINUTE
     left, earlier_count = 0, len(decision.records)
     for topic, partitions in state.offsets.get(group_id, {}).items():
@@ -92,11 +93,11 @@ def _expire(
 
 
 def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -> int | None:
-    """When the retention of an offset began (wall ms); None while it must not expire."""
+    """Return the wall clock time at which an offset's retention began, or None if it is in use."""
     if group.protocol_type is None:
         return value.commit_timestamp
     if group.state is GroupState.EMPTY:
-        # Records before version 2 do not tell when the group came into its state.
+        # Records before version 2 have no timestamp for the group's state.
         return group.timestamp if group.timestamp >= 0 else value.commit_timestamp
     is_stable_consumer = (
         group.protocol_type == CONSUMER_PROTOCOL_TYPE and group.state is GroupState.STABLE
@@ -107,7 +108,7 @@ def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -
 
 
 def delete_group(state: GroupsState, group_id: str, decision: Decision) -> None:
-    """Take a group away with everything it committed. Raises KafkaError 68, 69."""
+    """Delete an empty group and its offsets. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND."""
     group = state.modern_groups.get(group_id) or state.groups.get(group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)

@@ -1,4 +1,4 @@
-"""OffsetFetch: what a group has committed."""
+"""OffsetFetch, which returns a group's committed offsets."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ NO_OFFSET = -1
 def fetch(
     state: GroupsState, request: OffsetFetchRequestGroup, *, require_stable: bool
 ) -> OffsetFetchResponseGroup:
-    """The offsets of one group: of the partitions asked for, or of all it has (topics null).
+    """Return a group's offsets for the requested partitions, or all of them if `topics` is null.
 
-    "Nothing committed" and "no such group" are offset -1, not errors. With `require_stable` a
-    partition whose next offset is in an open transaction answers 88 (KIP-447).
-
-    Raises KafkaError 22, 25, 113 for members of modern groups.
+    An unknown group or a partition without a commit yields offset -1 and no error. With
+    `require_stable`, a partition that has an offset in an open transaction gets
+    UNSTABLE_OFFSET_COMMIT (KIP-447). For a member of a modern group, this may raise
+    ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH.
     """
     modern = state.modern_groups.get(request.group_id)
     if modern is not None:

@@ -1,8 +1,8 @@
-"""Offsets in open transactions: they count once a marker commits them (KIP-98, KIP-447).
+"""Tracks the offsets of open transactions until their markers arrive (KIP-98, KIP-447).
 
-Of two commits of a partition's offset the one whose record came later wins, whenever its marker
-comes. So a commit that is overtaken stays here, for its partition is unstable until the marker, but
-has nothing left to commit.
+If a partition's offset is committed twice, the later record in the log wins, regardless of the
+order of the markers. A superseded commit stays here without its record, because the partition
+remains unstable until that transaction's marker arrives.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CoordinatorRecord
 
 _Commits = dict[int, "CoordinatorRecord | None"]
-"""By producer id, in the order of the log; None for one that was overtaken."""
+"""A partition's pending commits by producer id, in log order. A superseded commit is None."""
 
 
 class PendingOffsets:
-    """Owns them, by group and partition."""
+    """The offsets of open transactions, indexed by group and partition and by producer."""
 
     __slots__ = ("_groups", "_producers")
 
@@ -32,31 +32,31 @@ class PendingOffsets:
         return bool(self._groups)
 
     def partitions(self, group_id: str) -> Iterator[TopicPartition]:
-        """Those of a group that are unstable."""
+        """Return the partitions for which the group has an offset in an open transaction."""
         return iter(self._groups.get(group_id, ()))
 
     def of_topics(self, names: Container[str]) -> Iterator[tuple[str, str, int]]:
-        """(group id, topic, partition) of the unstable offsets in these topics."""
+        """Yield the group id, topic and partition of each pending offset in the given topics."""
         for group_id, partitions in self._groups.items():
             yield from ((group_id, name, index) for name, index in partitions if name in names)
 
     def add(
         self, producer_id: int, group_id: str, partition: TopicPartition, record: CoordinatorRecord
     ) -> None:
-        """A record of an open transaction."""
+        """Add an offset record that belongs to an open transaction."""
         commits = self._groups.setdefault(group_id, {}).setdefault(partition, {})
         commits.pop(producer_id, None)
         commits[producer_id] = record
         self._producers.setdefault(producer_id, {})[group_id, partition] = None
 
     def overtake(self, group_id: str, partition: TopicPartition) -> None:
-        """An offset is committed outside of transactions: it is newer than all here."""
+        """Mark a partition's pending commits as superseded by a non-transactional commit."""
         commits = self._groups.get(group_id, {}).get(partition)
         if commits:
             commits.update(dict.fromkeys(commits))
 
     def remove(self, group_id: str, partition: TopicPartition) -> None:
-        """The offset is deleted: no marker brings it back."""
+        """Discard a partition's pending commits, so that no marker restores a deleted offset."""
         partitions = self._groups.get(group_id, {})
         for producer_id in partitions.pop(partition, {}):
             self._forget(producer_id, group_id, partition)
@@ -70,7 +70,7 @@ class PendingOffsets:
             del self._producers[producer_id]
 
     def end(self, producer_id: int, *, committed: bool) -> list[CoordinatorRecord]:
-        """The marker has come: what counts from now on."""
+        """End a producer's transaction and return the offset records that now take effect."""
         counting: list[CoordinatorRecord] = []
         for group_id, partition in self._producers.pop(producer_id, ()):
             partitions = self._groups[group_id]

@@ -1,7 +1,7 @@
-"""TxnOffsetCommit: offsets that become a group's when a transaction commits (KIP-98, KIP-447).
+"""TxnOffsetCommit, whose offsets take effect when a transaction commits (KIP-98, KIP-447).
 
-Who commits here is a producer; the consumer that it acts for, if it names one, must belong to the
-present generation.
+A producer sends the request. If the request identifies a consumer, that consumer must be a current
+member of the group.
 """
 
 from __future__ import annotations
@@ -38,10 +38,14 @@ def commit(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Stage the offsets of topics that exist. Raises KafkaError 3, 22, 25, 69, 82 for all."""
+    """Handle a TxnOffsetCommit request by adding its offsets to the producer's transaction.
+
+    Raises UNKNOWN_TOPIC_OR_PARTITION, ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND or
+    FENCED_INSTANCE_ID for the whole request.
+    """
     names = [topic.name for topic in request.topics]
     ids = state.topics.ids(names)
-    if any(name not in ids for name in names):  # deleted while the transaction was verified
+    if any(name not in ids for name in names):  # It was deleted during verification.
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     group = state.groups.get(request.group_id)
     modern = state.modern_groups.get(request.group_id)
@@ -67,7 +71,7 @@ def commit(
 
 
 def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
-    """Raises KafkaError 22, 25, 82."""
+    """Check that the request's consumer, if any, belongs to the group's current generation."""
     names_member = request.member_id or request.group_instance_id is not None
     if request.generation_id >= 0 or names_member:
         group.check_member(request.member_id, request.group_instance_id)
@@ -77,7 +81,7 @@ def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
 def _check_modern_group_member(
     group: ModernGroup[Any], request: TxnOffsetCommitRequest, ids: dict[str, UUID]
 ) -> None:
-    """Raises KafkaError 22, 25, 69."""
+    """Check that the request's consumer, if any, may commit these partitions in a modern group."""
     require_offsets(group)
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return

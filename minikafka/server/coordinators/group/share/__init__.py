@@ -1,5 +1,5 @@
-"""Share groups (KIP-932): the `modern` groups in which a partition may have many readers.
+"""Share groups (KIP-932), the kind of modern group in which a partition can have many readers.
 
-The group coordinator keeps members and assignments (`heartbeat`), and which partitions have a state
-with the share coordinator (`partition_states`); only those are assigned.
+`heartbeat` manages the members and assignments. `partition_states` tracks which partitions have
+state on the share coordinator, and only those partitions are assigned.
 """

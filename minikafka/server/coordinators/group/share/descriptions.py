@@ -1,4 +1,4 @@
-"""ShareGroupDescribe: a share group, and what its members read."""
+"""ShareGroupDescribe, which reports a share group's members and their assignments."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """One group. Raises KafkaError 69, also for another kind of group."""
+    """Describe a share group. Raises GROUP_ID_NOT_FOUND if it is unknown or of another type."""
     group = state.require(ShareGroup, group_id, missing="Group")
     return DescribedGroup(
         group_id=group_id,

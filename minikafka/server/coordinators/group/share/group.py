@@ -1,10 +1,11 @@
-"""A share group: a modern group that knows which of its partitions have a state.
+"""The state of a share group, including which of its partitions have share state.
 
-    initializing  the share coordinator may or may not have a state yet
-    initialized   it has one: the partition is assigned
-    deleting      it may have states of this topic still, which are not wanted any more
+    initializing  The share coordinator may or may not have state for the partition yet.
+    initialized   The share coordinator has state, so the partition can be assigned.
+    deleting      The share coordinator may still have obsolete state for the topic.
 
-Each step is written before the share coordinator is asked, so that no state is ever lost sight of.
+The group coordinator records each step before it calls the share coordinator, so share state is
+never orphaned.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.subscribed_metadata import TopicsView
 
 PartitionSets: TypeAlias = "Mapping[UUID, frozenset[int]]"
-"""Topic id -> partitions."""
+"""Sets of partition indexes by topic id."""
 
 
 class PartitionStates(NamedTuple):
-    """How far the partitions of a group are; a value."""
+    """An immutable record of which partitions are initializing, initialized or being deleted."""
 
     initializing: PartitionSets
     initialized: PartitionSets
@@ -44,15 +45,15 @@ class PartitionStates(NamedTuple):
 
     @property
     def topic_ids(self) -> list[UUID]:
-        """The topics of which the share coordinator may have a state."""
+        """The topics for which the share coordinator may have state."""
         return list(dict.fromkeys((*self.initialized, *self.initializing, *self.deleting)))
 
     def has_deleted_topic(self, topics: TopicsView) -> bool:
-        """Whether one of those is gone."""
+        """Return whether any topic that may have share state has been deleted."""
         return any(topics.name(topic_id) is None for topic_id in self.topic_ids)
 
     def record(self, group_id: str, topics: TopicsView) -> CoordinatorRecord:
-        """Without topics that are gone: the share coordinator forgets those by itself."""
+        """Build the log record, omitting deleted topics, which the share coordinator cleans up."""
 
         def listed(partitions: PartitionSets) -> list[TopicPartitionsInfo]:
             return [
@@ -75,7 +76,7 @@ class PartitionStates(NamedTuple):
 
 
 class ShareGroup(ModernGroup[ModernMember]):
-    """The state of one group."""
+    """A modern group that also tracks which of its partitions have share state."""
 
     __slots__ = ("partitions",)
 
@@ -88,26 +89,25 @@ class ShareGroup(ModernGroup[ModernMember]):
 
     @property
     def state(self) -> str:
-        """Nobody ever waits for another."""
+        """The name of the group's state, which is always Stable or Empty for a share group."""
         return STABLE if self.members else EMPTY
 
     def assignable(self, topics: TopicsView) -> dict[UUID, list[int]]:
-        """The partitions that somebody asks for and that have a state, by topic id."""
+        """Return the initialized partitions of the subscribed topics, by topic id."""
         initialized = self.partitions.initialized
         subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
 
     def hash_topics(self, topics: TopicsView) -> int:
-        """A partition that has got its state begins an epoch, too."""
+        """Hash the topics and their initialized partition counts, so both start a new epoch."""
         counts = [len(indexes) for indexes in self.assignable(topics).values()]
         return topics.metadata_hash(self.all_subscribed_topics(), counts)
 
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
-        """None: partitions are shared."""
+        """Return no claims, because the members of a share group do not own partitions."""
         return ()
 
     def replay(self, record: CoordinatorRecord) -> None:
-        """Take in one record of this group."""
         if not isinstance(record.key, ShareGroupStatePartitionMetadataKey):
             super().replay(record)
             return
@@ -120,7 +120,7 @@ class ShareGroup(ModernGroup[ModernMember]):
         self.checked_version = NOT_CHECKED
 
     def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
-        """The record of its partitions anew, if it names such a topic."""
+        """Yield an updated partition state record if the current one lists a deleted topic."""
         if self.partitions.has_deleted_topic(topics):
             yield self.partitions.record(self.group_id, topics)
 

@@ -1,6 +1,7 @@
-"""ShareGroupHeartbeat: the whole life of a member of a share group (KIP-932).
+"""ShareGroupHeartbeat, with which members join, stay in and leave a share group (KIP-932).
 
-Member epoch 0 joins and -1 leaves. Nothing is revoked: a member moves to its target at once.
+Member epoch 0 joins the group and -1 leaves it. Partitions are never revoked, so a member reaches
+its target assignment immediately.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 _OWNS_NOTHING: Final[Mapping[UUID, list[int]]] = {}
-"""No member stands in another's way."""
+"""Share group members own no partitions exclusively, so they never wait for a revocation."""
 
 
 def heartbeat(
@@ -51,9 +52,10 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> bool:
-    """Decide a ShareGroupHeartbeat; true while partitions of the group wait for their state.
+    """Handle a ShareGroupHeartbeat request and return whether any partitions need initializing.
 
-    Raises KafkaError 25, 42, 69, 81, 110.
+    Raises UNKNOWN_MEMBER_ID, INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED or
+    FENCED_MEMBER_EPOCH.
     """
     group_id, member_id, epoch = request.group_id, request.member_id, request.member_epoch
     check_names(group_id, member_id, request.rack_id)
@@ -95,7 +97,7 @@ def heartbeat(
 def _metadata(
     request: ShareGroupHeartbeatRequest, client: Client, before: ModernMember | None
 ) -> ShareGroupMemberMetadataValue:
-    """What is known of the member now: null stands for what was said before."""
+    """Return the member's updated metadata. Null request fields keep their previous values."""
     known = ShareGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
     names = request.subscribed_topic_names
     return ShareGroupMemberMetadataValue(
@@ -119,7 +121,8 @@ def _update_member(
     resubscribes = draft.set_metadata(member_id, metadata) and (
         before is None or before.metadata.subscribed_topic_names != metadata.subscribed_topic_names
     )
-    # An epoch that began with a departure may have taken in a change of topics unnoticed.
+    # If a leaving member started the epoch, its hash may already include a topic change whose
+    # partitions were never initialized.
     is_unchecked = draft.group.checked_version != state.topics.version
     begins_epoch = resubscribes or membership.have_topics_changed(state, draft.group)
     if begins_epoch:

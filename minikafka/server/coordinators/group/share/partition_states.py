@@ -1,7 +1,8 @@
-"""The group coordinator's steps in making and deleting the states of a share group's partitions.
+"""The group coordinator's records for creating and deleting the state of share partitions.
 
-Each takes two decisions: one announces it, the share coordinator is asked
-(`services/share/group_states.py`), and one confirms it.
+Each change takes two decisions. The first announces the change.
+`broker_services/share/group_states.py` then calls the share coordinator, and the second decision
+confirms the change.
 """
 
 from __future__ import annotations
@@ -21,19 +22,19 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 BY_GROUP_CONFIG: Final = -1
-"""The start offset of a partition for which `share.auto.offset.reset` will decide."""
+"""The special start offset that leaves the choice to `share.auto.offset.reset`."""
 
 
 class Initialization(NamedTuple):
-    """The states that a group waits for."""
+    """The share partitions that a group is waiting to have initialized."""
 
     state_epoch: int
     start_offsets: dict[UUID, dict[int, int]]
-    """By topic id and partition."""
+    """The start offset of each share partition, by topic id and partition."""
 
 
 def want(state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[str]) -> None:
-    """All partitions of those topics that exist shall have a state."""
+    """Mark the uninitialized partitions of the named topics as initializing."""
     group = draft.group
     initializing, initialized, deleting = group.partitions
     missing = {}
@@ -52,8 +53,12 @@ def want(state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[st
 
 
 def awaited(group: ShareGroup) -> Initialization:
-    """A partition that was added to a topic of the group begins with its first record: whatever
-    `share.auto.offset.reset` says, the group was reading the topic when that was written."""
+    """Return the group's initializing partitions with their start offsets.
+
+    A partition that was added to an already initialized topic starts at offset 0, regardless of
+    `share.auto.offset.reset`, because the group was reading the topic when its records were
+    written.
+    """
     initializing, initialized, _ = group.partitions
     return Initialization(
         group.epoch,
@@ -69,7 +74,7 @@ def awaited(group: ShareGroup) -> Initialization:
 def confirm_initialization(
     state: GroupsState, group_id: str, done: Mapping[UUID, Iterable[int]], decision: Decision
 ) -> None:
-    """These partitions have their state. Raises KafkaError 69."""
+    """Mark partitions as initialized. Raises GROUP_ID_NOT_FOUND if the group no longer exists."""
     initializing, initialized, deleting = state.require(ShareGroup, group_id).partitions
     grown = {
         topic_id: initialized.get(topic_id, frozenset()).union(indexes)
@@ -91,11 +96,11 @@ def announce_alteration(
     *,
     by_config: bool = False,
 ) -> Initialization:
-    """Offsets of these topics are going to be set; that makes the group if need be.
+    """Prepare to set an empty group's offsets for the topics, creating the group if necessary.
 
-    What is initialized stays so: if the alteration fails, the group goes on where it was.
-    An offset that is set `by_config` takes a new epoch, or it would count as a repetition.
-    Raises KafkaError 68, 69.
+    Initialized partitions stay initialized, so the group keeps its position if the change fails.
+    With `by_config`, a new group epoch is started, because the share coordinator would otherwise
+    treat the reset as a duplicate. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     is_new = not state.has(group_id)
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
@@ -111,9 +116,9 @@ def announce_alteration(
 def announce_deletion(
     state: GroupsState, group_id: str, topic_ids: Collection[UUID] | None, decision: Decision
 ) -> list[UUID]:
-    """The states of these topics, or of all, are going to be deleted; returns those that have any.
+    """Mark the topics (all if None) as being deleted, and return those that may have state.
 
-    Raises KafkaError 68, 69.
+    Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     partitions = _require_empty(state, group_id).partitions
     going = {each: None for each in partitions.topic_ids if topic_ids is None or each in topic_ids}
@@ -131,7 +136,7 @@ def announce_deletion(
 def confirm_deletion(
     state: GroupsState, group_id: str, done: Collection[UUID], decision: Decision
 ) -> None:
-    """These topics have no state any more. Raises KafkaError 69."""
+    """Record that the topics' state is deleted. Raises GROUP_ID_NOT_FOUND for an unknown group."""
     partitions = state.require(ShareGroup, group_id).partitions
     left = tuple(topic_id for topic_id in partitions.deleting if topic_id not in done)
     decision.records.append(partitions._replace(deleting=left).record(group_id, state.topics))

@@ -1,4 +1,4 @@
-"""The records and configs of share groups, as Kafka 4.3 writes and names them."""
+"""The record types and config names of share groups, which match those of Kafka 4.3."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def _write_target(target: Target) -> _TargetValue:
 
 
 def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
-    """A member never gives up or waits, so it is always stable."""
+    """Build a member's assignment record. Share group members are always in the stable state."""
     return _CurrentValue(
         member_epoch=assignment.epoch,
         previous_member_epoch=assignment.previous_epoch,

@@ -1,6 +1,6 @@
-"""Streams groups (KIP-1071): the `modern` groups of Kafka Streams, whose members are given tasks.
+"""Streams groups (KIP-1071), the kind of modern group that assigns tasks to Kafka Streams.
 
-The first member brings the `topology`; `configured_topology` works out the tasks and the internal
-topics that follow from it and from the source topics. A `heartbeat` has them assigned, and tells
-its member what stands in the way, and where the others are (`announcements`).
+The first member supplies the `topology`. `configured_topology` derives the tasks and internal
+topics from it and from the source topics. `heartbeat` assigns the tasks and reports problems to the
+member. `announcements` holds shutdown requests and the members' endpoints.
 """

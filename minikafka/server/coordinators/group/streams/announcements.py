@@ -1,4 +1,7 @@
-"""What all members of a streams group are told beside their tasks. No record has it."""
+"""The shutdown requests and member endpoints that all members of a streams group receive.
+
+This state is kept only in memory.
+"""
 
 from __future__ import annotations
 
@@ -21,19 +24,19 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Announcements:
-    """Of one group, since it was last empty or loaded."""
+    """A streams group's in-memory state, which is reset when the group is loaded or was empty."""
 
     shutdown_requester: str | None = None
-    """The member that has asked for the end of the whole application."""
+    """The id of the member that requested a shutdown of the whole application."""
     endpoint_epoch: int = 0
-    """Grows when `partitions_by_endpoint` changes."""
+    """A counter that increases when the result of `partitions_by_endpoint` changes."""
     endpoint_count: int = 0
-    """Members with an endpoint, when that was last looked at."""
+    """The number of members that had an endpoint at the last count."""
     group_epoch: int = 0
-    """The group epoch at that time."""
+    """The group epoch at which `endpoint_count` was computed."""
 
     def note(self, group: StreamsGroup, before: ModernMember | None, after: ModernMember) -> None:
-        """A member's heartbeat has made this of it; others may have gone since the last one."""
+        """Increase `endpoint_epoch` if a heartbeat or a member's removal changed the endpoints."""
         endpoint = after.metadata.user_endpoint
         is_same = before is not None and (
             before.metadata.user_endpoint == endpoint
@@ -48,7 +51,7 @@ class Announcements:
 
 
 def partitions_by_endpoint(group: StreamsGroup, topics: TopicsView) -> list[EndpointToPartitions]:
-    """For interactive queries: what each member with an endpoint has the state of."""
+    """Return the partitions that each member's endpoint serves, for interactive queries."""
     return [
         EndpointToPartitions(
             user_endpoint=Endpoint(host=endpoint.host, port=endpoint.port),
@@ -68,7 +71,7 @@ def _partitions(
     for (own_role, subtopology_id), indexes in member.assignment.partitions.items():
         if own_role == role:
             for name in inputs(group.topology.subtopologies[subtopology_id]):
-                # A subtopology has as many tasks as its widest topic has partitions.
+                # A topic can have fewer partitions than the subtopology has tasks.
                 size = topics.partition_count(name)
                 if existing := sorted(index for index in indexes if index < size):
                     found.append(TopicPartition(topic=name, partitions=existing))

@@ -1,4 +1,4 @@
-"""The epochs of a streams group, and the target assignment for each."""
+"""Starts new epochs of a streams group and computes their target assignments."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 def begin_epoch_if_changed(
     state: GroupsState, draft: GroupDraft[StreamsGroup], *, has_member_changed: bool
 ) -> None:
-    """Begin one for a member, for the topics, or for another number of standbys."""
+    """Start a new group epoch if a member, the topics or the number of standbys has changed."""
     group = draft.group
     assert group.topology is not None, "the first member brings it"
     is_ready = group.configured(state.topics).obstacle is None
@@ -41,7 +41,10 @@ def begin_epoch_if_changed(
 
 
 def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> None:
-    """Somebody joins an empty group: others are likely to follow, and each move costs state."""
+    """Delay the first assignment of an empty group, because more members are likely to join.
+
+    Moving a task is expensive, because its state has to be restored.
+    """
     key = (INITIAL_DELAY, group_id)
     delay_ms = state.configs.number(group_id, "streams.initial.rebalance.delay.ms")
     if delay_ms and state.timer.due(key) is None:
@@ -51,7 +54,7 @@ def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> 
 def assign_if_due(
     state: GroupsState, draft: GroupDraft[StreamsGroup], now: CurrentTime
 ) -> str | None:
-    """Make the target assignment of the present epoch; else say what delays it, if anything."""
+    """Compute the target assignment if it is due. Return the reason if it is being delayed."""
     group = draft.group
     if state.timer.due((INITIAL_DELAY, group.group_id)) is not None:
         return "initial rebalance delay"
@@ -63,7 +66,7 @@ def assign_if_due(
 
 
 def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
-    """A group that is not ready has no tasks."""
+    """Run the sticky assignor and return the targets. A group that is not ready has no tasks."""
     assert group.topology is not None, "the first member brings it"
     subtopologies = group.topology.subtopologies
     counts = group.configured(state.topics).task_counts

@@ -1,7 +1,7 @@
-"""What follows from a topology and the topics that exist: sizes of internal topics, and tasks.
+"""Derives the tasks and the partition counts of internal topics from a streams topology.
 
-The sizes are those that Kafka Streams works out with the classic protocol, so an application keeps
-its internal topics when it changes from the one to the other.
+The partition counts match those that Kafka Streams computes with the classic protocol, so an
+application keeps its internal topics when it switches protocols.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _DEFAULT_REPLICATION_FACTOR = -1
 
 
 class StatusCode(IntEnum):
-    """What a heartbeat's response can say about a group, beside error 0."""
+    """The status codes that a successful StreamsGroupHeartbeat response can contain."""
 
     STALE_TOPOLOGY = 0
     MISSING_SOURCE_TOPICS = 1
@@ -33,22 +33,29 @@ class StatusCode(IntEnum):
 
 
 class ConfiguredTopology(NamedTuple):
-    """With an `obstacle`, a status and its text, there are neither tasks nor sizes."""
+    """A topology resolved against the existing topics.
+
+    If the topology cannot run, `obstacle` holds a status code and message, and both mappings are
+    empty.
+    """
 
     task_counts: Mapping[str, int]
-    """By subtopology id."""
+    """The number of tasks by subtopology id."""
     internal_sizes: Mapping[str, int]
-    """Partitions, by internal topic."""
+    """The number of partitions of each internal topic."""
     obstacle: tuple[StatusCode, str] | None = None
     missing_topics: Sequence[CreatableTopic] = ()
 
 
 class _Misfit(Exception):
-    """Topics have numbers of partitions with which the topology cannot run."""
+    """Raised when the partition counts of existing topics are incompatible with the topology."""
 
 
 def configure(topology: Topology, partition_count: Callable[[str], int]) -> ConfiguredTopology:
-    """`partition_count` tells the size of a topic, 0 if it does not exist."""
+    """Resolve a topology against the existing topics.
+
+    `partition_count` returns a topic's number of partitions, or 0 if the topic does not exist.
+    """
     subtopologies = topology.subtopologies.values()
     sources = {name: partition_count(name) for each in subtopologies for name in each.source_topics}
     if absent := [name for name, size in sources.items() if not size]:
@@ -66,7 +73,7 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
             each.subtopology_id: max(map(size_of, inputs(each))) for each in subtopologies
         }
         for each in subtopologies:
-            # A table may take its source topic for its changelog.
+            # A table can use its source topic as its changelog.
             for topic in (t for t in each.state_changelog_topics if t.name not in sources):
                 internal[topic.name] = topic
                 sizes[topic.name] = max(sizes.get(topic.name, 0), task_counts[each.subtopology_id])
@@ -80,7 +87,10 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
 
 
 def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[str], int]) -> None:
-    """Give repartition topics the size of those that they are joined with. Raises _Misfit."""
+    """Give each repartition topic the partition count of the topics that it is joined with.
+
+    Raises `_Misfit` if joined topics have different fixed partition counts.
+    """
     for subtopology in topology.subtopologies.values():
         for group in subtopology.copartition_groups:
             topics = [
@@ -100,7 +110,11 @@ def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[s
 def _missing(
     internal: Iterable[TopicInfo], sizes: Mapping[str, int], partition_count: Callable[[str], int]
 ) -> list[CreatableTopic]:
-    """Raises _Misfit for one that exists with another size: growing it would move its keys."""
+    """Return the internal topics that must be created.
+
+    Raises `_Misfit` if a topic exists with the wrong partition count, because adding partitions
+    would move its keys.
+    """
     missing = []
     for topic in internal:
         found, wanted = partition_count(topic.name), sizes.get(topic.name, 0)

@@ -1,4 +1,4 @@
-"""StreamsGroupDescribe: a streams group, its topology, and the tasks of its members."""
+"""StreamsGroupDescribe, which reports a streams group's topology and its members' tasks."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def describe(state: GroupsState, group_id: str) -> DescribedGroup:
-    """One group. Raises KafkaError 69, also for another kind of group."""
+    """Describe a streams group. Raises GROUP_ID_NOT_FOUND if it is unknown or of another type."""
     group = state.require(StreamsGroup, group_id, missing="Group")
     return DescribedGroup(
         group_id=group_id,
@@ -40,7 +40,7 @@ def describe(state: GroupsState, group_id: str) -> DescribedGroup:
 
 
 def _topology(state: GroupsState, group: StreamsGroup) -> Topology | None:
-    """Internal topics have their sizes once the group is ready."""
+    """Describe the topology. Computed partition counts are included once the group is ready."""
     if group.topology is None:
         return None
     sizes = group.configured(state.topics).internal_sizes

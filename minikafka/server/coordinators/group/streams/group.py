@@ -1,6 +1,7 @@
-"""A streams group: a modern group with a topology, whose members run its tasks.
+"""The state of a streams group.
 
-It has one more state: NotReady, while topics are missing or do not fit each other.
+In addition to the states of other modern groups, a streams group is NotReady while topics are
+missing or have incompatible partition counts.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _STANDBY_REPLICAS: Final = "num.standby.replicas"
 
 
 class StreamsGroup(ModernGroup[ModernMember]):
-    """The state of one group."""
+    """A modern group whose members run the tasks of a topology."""
 
     __slots__ = ("_configured", "standby_count", "topology", "validated_topology_epoch")
 
@@ -47,45 +48,48 @@ class StreamsGroup(ModernGroup[ModernMember]):
         super().__init__(group_id)
         self.topology: Topology | None = None
         self.validated_topology_epoch = NOT_VALIDATED
-        """That of the topology, if all its topics were in order when the group epoch began."""
+        """The topology's epoch if its topics were valid at the start of the group epoch."""
         self.standby_count = 0
-        """`streams.num.standby.replicas` at that time."""
+        """The value of `streams.num.standby.replicas` at the start of the group epoch."""
         self._configured: tuple[int, ConfiguredTopology] | None = None
 
     @property
     def state(self) -> str:
-        """The state, by the name that clients are told."""
+        """The name of the group's state, as reported to clients."""
         is_ready = self.validated_topology_epoch != NOT_VALIDATED
         return super().state if is_ready or not self.members else NOT_READY
 
     def configured(self, topics: TopicsView) -> ConfiguredTopology:
-        """The topology with the topics as they are; worked out once for each change of them."""
+        """Return the topology resolved against the current topics, cached until they change."""
         assert self.topology is not None, "the first member brings it"
         if self._configured is None or self._configured[0] != topics.version:
             self._configured = topics.version, configure(self.topology, topics.partition_count)
         return self._configured[1]
 
     def subscribed_topics(self, member: ModernMember) -> frozenset[str]:
-        """All members read what the topology says."""
+        """Return the topology's input topics, which are the same for all members."""
         return frozenset() if self.topology is None else self.topology.input_topics
 
     def hash_topics(self, topics: TopicsView) -> int:
-        """Changelogs count, too."""
+        """Hash the metadata of all topics in the topology, including changelogs."""
         return topics.metadata_hash(() if self.topology is None else self.topology.topics)
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """The active tasks of the subtopology that reads it."""
+        """Return the assignment key of the active tasks that read `topic`, or None."""
         readers = None if self.topology is None else self.topology.readers.get(topic)
         return (ACTIVE, readers[0].subtopology_id) if readers else None
 
     def claims(self, member: ModernMember, source: Source, index: int) -> Iterable[Hashable]:
-        """A task is active once, and a process has one directory for its state in either role."""
+        """Return the keys that a member holds exclusively while it runs the given task.
+
+        A task is active on only one member. A process has one state directory per task, so it
+        cannot run the same task twice in any role.
+        """
         role, subtopology_id = source
         in_process = (member.metadata.process_id, subtopology_id, index)
         return (in_process, (subtopology_id, index)) if role == ACTIVE else (in_process,)
 
     def replay(self, record: CoordinatorRecord) -> None:
-        """Take in one record of this group."""
         super().replay(record)
         value: Any = record.value
         if isinstance(record.key, StreamsGroupTopologyKey):
@@ -97,7 +101,7 @@ class StreamsGroup(ModernGroup[ModernMember]):
             self.standby_count = int(configs.get(_STANDBY_REPLICAS, 0))
 
     def epoch_value(self, epoch: int, metadata_hash: int) -> StreamsGroupMetadataValue:
-        """With the topology as ready, and as many standbys, as before."""
+        """Build a group epoch record that keeps the validated topology epoch and standby count."""
         return epoch_value(epoch, metadata_hash, self.validated_topology_epoch, self.standby_count)
 
     def _keys(self) -> Iterable[Message]:
@@ -109,7 +113,7 @@ class StreamsGroup(ModernGroup[ModernMember]):
 def epoch_value(
     epoch: int, metadata_hash: int, validated_topology_epoch: int, standby_count: int
 ) -> StreamsGroupMetadataValue:
-    """The value of the record that begins a group epoch."""
+    """Build the value of the record that starts a group epoch."""
     return StreamsGroupMetadataValue(
         epoch=epoch,
         metadata_hash=metadata_hash,

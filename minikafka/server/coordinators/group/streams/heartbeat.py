@@ -1,6 +1,7 @@
-"""StreamsGroupHeartbeat: the whole life of a stream thread in its group (KIP-1071).
+"""StreamsGroupHeartbeat, with which stream threads join, stay in and leave a group (KIP-1071).
 
-Member epoch 0 joins and -1 leaves. Tasks are handed over as the partitions of a consumer group are.
+Member epoch 0 joins the group and -1 leaves it. Tasks move between members in the same way as the
+partitions of a consumer group.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ if TYPE_CHECKING:
 
 
 class HeartbeatResult(NamedTuple):
-    """What the waiter is answered: the response, and the internal topics to create for it."""
+    """A heartbeat response and the internal topics that the handler must create."""
 
     response: StreamsGroupHeartbeatResponse
     missing_topics: Sequence[CreatableTopic] = ()
@@ -71,7 +72,11 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Decide a StreamsGroupHeartbeat. Raises KafkaError 25, 42, 69, 81, 110, 130."""
+    """Handle a StreamsGroupHeartbeat request.
+
+    Raises UNKNOWN_MEMBER_ID, INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
+    FENCED_MEMBER_EPOCH or STREAMS_INVALID_TOPOLOGY.
+    """
     check_request(request)
     if request.member_epoch == LEAVE_EPOCH:
         decision.answer(waiter, HeartbeatResult(_leave(state, request, decision)))
@@ -102,9 +107,9 @@ def heartbeat(
 def _admit(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision, now: CurrentTime
 ) -> tuple[GroupDraft[StreamsGroup], topology.Topology | None]:
-    """The group that a member may join, and its topology if that is to be the group's.
+    """Validate a join. Return a draft of the group and, if the group has none, the new topology.
 
-    A classic group without members turns into a streams group, and keeps its offsets.
+    An empty classic group is converted to a streams group and keeps its offsets.
     """
     group_id = request.group_id
     classic = state.groups.get(group_id)
@@ -128,12 +133,13 @@ def _admit(
 def _known_group(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, owned: Target | None
 ) -> StreamsGroup:
-    """The group of a member that goes on."""
+    """Validate an existing member's epoch and tasks, and return its group."""
     group = state.require(StreamsGroup, request.group_id)
     check_epoch(group, group.member(request.member_id), request.member_epoch, owned)
     configured = group.configured(state.topics)
     if owned and configured.obstacle is None:
-        # What it was given it may name, even if a source topic has been made anew and smaller.
+        # A member may report its assigned tasks even if a source topic was recreated with fewer
+        # partitions.
         given = set(group.members[request.member_id].assignment.held())
         others = {key: [i for i in each if (key, i) not in given] for key, each in owned.items()}
         check_tasks(others, configured.task_counts)
@@ -151,7 +157,7 @@ def _leave(
 
 
 def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
-    """Those of the group, with the shutdown that this member may ask for."""
+    """Return the group's announcements after recording any shutdown request in this heartbeat."""
     found = state.announcements.get(request.group_id)
     if found is None:
         found = state.announcements[request.group_id] = Announcements()
@@ -163,7 +169,7 @@ def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) ->
 def _metadata(
     request: StreamsGroupHeartbeatRequest, client: Client, before: ModernMember | None
 ) -> StreamsGroupMemberMetadataValue:
-    """What is known of the member now: null stands for what was said before."""
+    """Return the member's updated metadata. Null request fields keep their previous values."""
     known = StreamsGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
     timeout_ms = request.rebalance_timeout_ms
     endpoint, tags = request.user_endpoint, request.client_tags
@@ -224,7 +230,7 @@ def _response(
 
 
 def _differ(owned: Target, assigned: Partitions) -> bool:
-    """If so, the response that told the member of its tasks may have been lost."""
+    """Return whether the reported tasks differ from the assigned ones, as after a lost response."""
     return {(source, index) for source, indexes in owned.items() for index in indexes} != {
         (source, index) for source, indexes in assigned.items() for index in indexes
     }
@@ -237,7 +243,7 @@ def _statuses(
     delayed_by: str | None,
     shutdown_requester: str | None,
 ) -> list[Status]:
-    """Every response has all that hold."""
+    """Return all statuses that currently apply to the member. Every response repeats them."""
     assert group.topology is not None, "the first member brings it"
     found = []
     own_epoch = member.metadata.topology_epoch

@@ -1,4 +1,4 @@
-"""Refuses StreamsGroupHeartbeats that are invalid, or ask for what Kafka 4.3 does not have."""
+"""Rejects StreamsGroupHeartbeat requests that are invalid or use features that Kafka 4.3 lacks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _LEAVE_STATIC_EPOCH = -2
 
 
 def check_request(request: StreamsGroupHeartbeatRequest) -> None:
-    """Raises KafkaError 42, 130."""
+    """Raise INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY if the heartbeat is invalid."""
     require(request.instance_id is None, "Static membership is not yet supported.")
     require(request.task_offsets is None, "TaskOffsets are not supported yet.")
     require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")
@@ -71,7 +71,7 @@ def _check_topology(topology: Topology | None) -> None:
 
 
 def check_tasks(owned: Target, task_counts: Mapping[str, int]) -> None:
-    """Raises KafkaError 42 for tasks that the topology does not have."""
+    """Raise INVALID_REQUEST if the member reports a task that is not in the topology."""
     for (_, subtopology_id), indexes in owned.items():
         count = task_counts.get(subtopology_id, 0)
         require(count > 0, f"Subtopology {subtopology_id} does not exist in the topology.")

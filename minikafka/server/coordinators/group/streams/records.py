@@ -1,6 +1,7 @@
-"""The records and configs of streams groups, as Kafka 4.3 writes and names them.
+"""The record types and config names of streams groups, which match those of Kafka 4.3.
 
-A task is a partition of a subtopology. In assignments, its source is (role, subtopology id).
+A task is one partition of a subtopology. Assignments list tasks under the key (role, subtopology
+id).
 """
 
 from __future__ import annotations
@@ -48,11 +49,11 @@ STANDBY: Final = "standby"
 _TargetValue = target_value.StreamsGroupTargetAssignmentMemberValue
 _CurrentValue = current_value.StreamsGroupCurrentMemberAssignmentValue
 _FIRST_STATE: Final = 1
-"""These records count a member's states from 1, those of consumers from 0."""
+"""Streams records number the member states from 1, while consumer records start at 0."""
 
 
 def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str) -> list[T]:
-    """The tasks of one role as a message or record lists them; each has a `TaskIds` of its own."""
+    """Convert the tasks with the given role to a list of `ids_type`, a `TaskIds` class."""
     make: Any = ids_type
     return [
         make(subtopology_id=subtopology_id, partitions=sorted(indexes))
@@ -62,7 +63,7 @@ def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str
 
 
 def read_tasks(active: Iterable[Any], standby: Iterable[Any]) -> Target:
-    """The other way round; a subtopology may be listed twice."""
+    """Convert lists of `TaskIds` to an assignment, merging repeated subtopologies."""
     tasks: Target = {}
     for role, listed in ((ACTIVE, active), (STANDBY, standby)):
         for each in listed:
@@ -92,7 +93,7 @@ def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
 
 
 def _write_active(tasks: Partitions) -> list[current_value.TaskIds]:
-    """Only active tasks commit offsets, so only they have their epochs."""
+    """List the active tasks with their assignment epochs, which are needed to validate commits."""
     listed = task_ids(current_value.TaskIds, tasks, ACTIVE)
     for each in listed:
         each.assignment_epochs = [tasks[ACTIVE, each.subtopology_id][i] for i in each.partitions]

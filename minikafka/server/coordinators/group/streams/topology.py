@@ -1,7 +1,8 @@
-"""The topology of a streams group: which topics each subtopology reads and writes.
+"""The topology of a streams group, which lists the topics that each subtopology reads and writes.
 
-A *source topic* is the user's. A *repartition topic* leads from one subtopology to another, and a
-*changelog* holds a store; both are *internal topics*, which the broker creates.
+A *source topic* is created by the user. A *repartition topic* connects two subtopologies, and a
+*changelog* backs a state store. Repartition topics and changelogs are *internal topics*, which the
+broker creates.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _NAMED_AT_MOST = 20
 
 
 class Topology:
-    """The value of a group's record, and what is looked up in it; never changed."""
+    """An immutable topology record together with lookup tables derived from it."""
 
     __slots__ = ("epoch", "input_topics", "readers", "subtopologies", "topics", "value")
 
@@ -36,7 +37,7 @@ class Topology:
         self.epoch = value.epoch
         self.subtopologies = {each.subtopology_id: each for each in value.subtopologies}
         self.readers: dict[str, list[Subtopology]] = {}
-        """By source or repartition topic."""
+        """The subtopologies that read each source or repartition topic."""
         for subtopology in value.subtopologies:
             for name in inputs(subtopology):
                 self.readers.setdefault(name, []).append(subtopology)
@@ -44,12 +45,15 @@ class Topology:
         self.topics = frozenset(topic_names(value.subtopologies))
 
     def is_same(self, other: Topology) -> bool:
-        """The order of subtopologies does not matter."""
+        """Return whether two topologies are equal, ignoring the order of their subtopologies."""
         return (self.epoch, self.subtopologies) == (other.epoch, other.subtopologies)
 
     def repartition_sizes(self, source_sizes: Mapping[str, int]) -> dict[str, int]:
-        """Partitions of repartition topics: as named, else as many as the widest topic that their
-        writers read. One that no topic of a known size leads to is left out."""
+        """Return the partition count of each repartition topic.
+
+        A topic without an explicit count gets that of the largest topic that its writers read. A
+        topic whose count cannot be derived is omitted.
+        """
         sizes = {
             topic.name: topic.partitions
             for subtopology in self.subtopologies.values()
@@ -57,7 +61,8 @@ class Topology:
             if topic.partitions
         }
         reached: set[str] = set()
-        # The widest first: then the first size that reaches a subtopology is the one that counts.
+        # Start with the largest topic, so that the first count to reach a subtopology is its
+        # maximum.
         for name, size in sorted({**source_sizes, **sizes}.items(), key=lambda item: -item[1]):
             waiting = list(self.readers.get(name, ()))
             while waiting:
@@ -70,7 +75,7 @@ class Topology:
         return sizes
 
     def check(self) -> None:
-        """Raises KafkaError 130 unless there are source topics with which it could run."""
+        """Raise STREAMS_INVALID_TOPOLOGY if the topology could not run with any source topics."""
         subtopologies = self.value.subtopologies
         _require(self.epoch >= 0, "Topology epoch must be non-negative.")
         _require(len(subtopologies) == len(self.subtopologies), "Subtopology ids must be unique.")
@@ -96,13 +101,13 @@ class Topology:
 
 
 def inputs(subtopology: Subtopology) -> list[str]:
-    """The source and repartition topics that its tasks read."""
+    """Return the source and repartition topics that a subtopology reads."""
     repartitioned = (topic.name for topic in subtopology.repartition_source_topics)
     return [*subtopology.source_topics, *repartitioned]
 
 
 def topic_names(subtopologies: Iterable[Any]) -> list[str]:
-    """Every topic of the subtopologies of a request, a record or a description."""
+    """Return all topic names in the subtopologies of a request, record or description."""
     names: list[str] = []
     for each in subtopologies:
         names += (*inputs(each), *each.repartition_sink_topics)
@@ -111,7 +116,7 @@ def topic_names(subtopologies: Iterable[Any]) -> list[str]:
 
 
 def check_topic_names(names: Collection[str]) -> None:
-    """Raises KafkaError 130 for topics that no application may have."""
+    """Raise STREAMS_INVALID_TOPOLOGY if a name is illegal or is one of Kafka's internal topics."""
     internal = [name for name in names if name in INTERNAL_TOPICS]
     _require(
         not internal,
@@ -123,7 +128,7 @@ def check_topic_names(names: Collection[str]) -> None:
 
 
 def listing(items: Collection[str]) -> str:
-    """For a status or an error, whose text is of limited length."""
+    """Join names for a status or error message, truncating a long list."""
     named = ", ".join(sorted(items)[:_NAMED_AT_MOST])
     more = len(items) - _NAMED_AT_MOST
     return f"{named} and {more} additional topics" if more > 0 else named
@@ -149,7 +154,7 @@ def _require(condition: bool, reason: str) -> None:
 
 
 def from_request(topology: messages.Topology) -> Topology:
-    """A member's topology, in the form in which it would be stored."""
+    """Convert the topology in a heartbeat request to the form that is stored in the log."""
     subtopologies = [
         Subtopology(
             subtopology_id=each.subtopology_id,
