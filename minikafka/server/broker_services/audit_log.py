@@ -42,8 +42,8 @@ class AuditLog:
         fix.
         """
         self._tell(
-            f"{principal!r} is refused until this controller has loaded the ACLs; the principals "
-            "of controllers must be in super.users"
+            f"{principal!r} is denied because this controller has not loaded the ACLs yet; add the "
+            "principals of all controllers to super.users"
         )
 
     def _tell(self, line: str) -> None:
@@ -55,4 +55,7 @@ class AuditLog:
         self._told.add(line)
         logger.info("%s", line)
         if len(self._told) == MAX_LINES_PER_WINDOW:
-            logger.warning("further refusals are not logged for %.0f s", self._window_end - now)
+            logger.warning(
+                "too many authorization failures; no more are logged for %.0f s",
+                self._window_end - now,
+            )

@@ -134,7 +134,7 @@ class AutoTopicCreationManager:
         for result in response.topics:
             name, code, reason = result.name, result.error_code, result.error_message or ""
             if code == ErrorCode.NONE:
-                line = "topic %s was created automatically: client %s has asked for it"
+                line = "topic %s was created automatically because client %s requested it"
                 logger.info(line, name, client_id)
             elif code != ErrorCode.TOPIC_ALREADY_EXISTS:  # Another broker won the race.
                 failures[name] = reason or f"error {code}"
@@ -163,7 +163,7 @@ def _remedy(topic: str, code: int) -> str:
     """
     if code != ErrorCode.INVALID_REPLICATION_FACTOR or topic not in _SETTINGS_FOR_ONE_BROKER:
         return ""
-    return f" Unless more brokers are to come, set {_SETTINGS_FOR_ONE_BROKER[topic]}, and restart."
+    return f" Start more brokers, or set {_SETTINGS_FOR_ONE_BROKER[topic]} and restart."
 
 
 def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:

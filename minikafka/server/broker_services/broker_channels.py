@@ -71,7 +71,7 @@ class BrokerChannels:
         if connection is None:
             connection = _Connection(broker_id, self._settings, self._image, self._builder)
             self._connections[broker_id] = connection
-        name = f"ask broker {broker_id}"
+        name = f"send a request to broker {broker_id}"
         self._scope.spawn(_deliver(connection.call(request), on_response), name)
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
@@ -82,7 +82,7 @@ class BrokerChannels:
     def close(self) -> None:
         """Close all connections and fail the requests in flight."""
         for connection in self._connections.values():
-            connection.close("this broker stops")
+            connection.close("this broker is shutting down")
 
 
 async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
@@ -182,7 +182,9 @@ class _Connection:
             listener = self._settings.inter_broker_listener_name
             endpoint = None if broker is None or broker.fenced else broker.endpoint(listener)
             if broker is None or endpoint is None:
-                raise ConnectFailed(f"broker {self._broker_id} has no address")
+                raise ConnectFailed(
+                    f"broker {self._broker_id} is offline or has no listener {listener}"
+                )
             self._broker_epoch = broker.epoch
             self._channel = await self._connector.open(
                 endpoint.host,
@@ -195,7 +197,7 @@ class _Connection:
     def close_if_gone(self) -> None:
         broker = self._image.brokers.get(self._broker_id)
         if broker is None or broker.fenced or broker.epoch != self._broker_epoch:
-            self.close(f"broker {self._broker_id} is gone")
+            self.close(f"broker {self._broker_id} was fenced, removed or restarted")
 
     def close(self, reason: str) -> None:
         self._connector.cancel(reason)

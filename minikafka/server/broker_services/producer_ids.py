@@ -83,7 +83,9 @@ class ProducerIdManager:
                 except KafkaError as error:
                     # Producers that find no id get COORDINATOR_LOAD_IN_PROGRESS until this
                     # succeeds.
-                    logger.info("no block of producer ids yet: %s", error)
+                    logger.info(
+                        "could not get producer ids from the controller, retrying: %s", error
+                    )
                     await asyncio.sleep(_RETRY_BACKOFF_S)
                 else:
                     self._reserve = block

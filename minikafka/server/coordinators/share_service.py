@@ -70,4 +70,6 @@ class _Pruning:
                 self._broker.replicas.storage_failed(self._replica, error)
 
     def fail(self, error: KafkaError) -> None:
-        logger.debug("%s is not pruned this time: %s", self._replica.name, error)
+        logger.debug(
+            "could not prune %s, will retry at the next interval: %s", self._replica.name, error
+        )

@@ -53,7 +53,7 @@ class PendingResponse:
         if error.code in _FENCED:
             _log_fenced(self._context, self._request, error)
         refusal = self._refusal(self._context, self._request, error)
-        assert refusal is not None, "coordinators always answer"
+        assert refusal is not None, "a coordinator API must have an error response"
         self._context.send_response(refusal)
 
 

@@ -132,7 +132,7 @@ class Dispatcher:
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:
-            assert isinstance(result, Message), "coordinators and leaders answer without tasks"
+            assert isinstance(result, Message), "a handler of local requests must not be async"
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:
@@ -142,12 +142,12 @@ class Dispatcher:
             self.services, exchange, api.key, 0, correlation_id, None, 0, encode
         )
         response = api.refusal(context, None, KafkaError(ErrorCode.UNSUPPORTED_VERSION))
-        assert response is not None, "its refusal always answers"
+        assert response is not None, "ApiVersions must have an error response"
         context.send_response(response)
 
     def _load(self, key: int) -> Api:
         if key not in self._modules:
-            raise ProtocolError(f"api key {key} is not served here")
+            raise ProtocolError(f"api key {key} is not served on this listener")
         name = ApiKey(key)
         api = self._apis[key] = Api(name, self._advertised[name], self._modules[name])
         return api

@@ -85,7 +85,7 @@ def handles(
     that the handler itself checks with `context.caller`, because they apply to individual items or
     have alternatives. An API that is open to all clients declares `needs=[]`.
     """
-    assert needs is not None or checks, f"{keys} must state the rights that it needs"
+    assert needs is not None or checks, f"{keys} must declare the permissions that it requires"
 
     def register(handler: Handler) -> Handler:
         guarded = _guarded(handler, needs) if needs else handler

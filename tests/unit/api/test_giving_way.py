@@ -85,7 +85,7 @@ async def test_groups_may_go_while_they_are_listed(
     listing = await begun(full, ListGroupsRequest(), 5)
     await full.ask(DeleteGroupsRequest(groups_names=GROUPS[60:]), 2)
     assert [group.group_id for group in (await listing).groups][:60] == GROUPS[:60]
-    assert "group g60 is deleted with its offsets; by User:ANONYMOUS from 192.0.2.7" in caplog.text
+    assert "group g60 and its offsets were deleted by User:ANONYMOUS from 192.0.2.7" in caplog.text
 
 
 async def test_a_list_of_a_coordinator_that_has_moved_is_no_answer(full: Any) -> None:

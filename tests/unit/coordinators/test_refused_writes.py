@@ -132,7 +132,7 @@ async def test_a_member_that_fell_silent_is_taken_out_as_soon_as_the_log_takes_i
     shard = room.shard()
     assert beat(shard, "m", 0).error is None
     with refusing_writes(room):
-        await eventually(lambda: "a write was refused" in caplog.text)
+        await eventually(lambda: "could not append coordinator records" in caplog.text)
         assert groups(shard) == [("new", "consumer", "Stable")]
     await eventually(lambda: groups(shard) == [("new", "consumer", "Empty")])
     shard.close()

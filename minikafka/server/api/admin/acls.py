@@ -103,5 +103,5 @@ def _check_known(resource_type: int, pattern_type: int, operation: int, permissi
         and permission in _PERMISSIONS
     ):
         raise ProtocolError(
-            "an ACL with an unknown resource type, pattern, operation or permission"
+            "an ACL has an unknown resource type, pattern type, operation or permission type"
         )

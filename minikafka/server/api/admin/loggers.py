@@ -51,8 +51,8 @@ def check_changes(changes: Iterable[Alteration]) -> None:
 def apply_changes(changes: Iterable[Alteration], who: str) -> None:
     """Apply log level changes that `check_changes` has accepted."""
     for name, operation, level in changes:
-        told = level if operation == Operation.SET else "that of root"
-        _CHANGES.info("the level of logger %s is set to %s; by %s", name, told, who)
+        told = level if operation == Operation.SET else "the level of the root logger"
+        _CHANGES.info("the level of logger %s was set to %s by %s", name, told, who)
         _logger(name).setLevel(
             _LEVELS[level or ""] if operation == Operation.SET else logging.NOTSET
         )

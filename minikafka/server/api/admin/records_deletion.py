@@ -114,7 +114,7 @@ def _delete(
         services.replicas.storage_failed(partition, error)
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
     if end_offset > start_offset:
-        line = "%s: offsets %d to %d are deleted; by %s (DeleteRecords)"
+        line = "%s: offsets %d to %d were deleted by %s (DeleteRecords)"
         logger.info(line, partition.name, start_offset, end_offset - 1, context.who)
     services.purgatory.changed(partition)
     if partition.followers:
@@ -200,7 +200,7 @@ class PendingDeletion:
         """Send an error response after an internal error in `try_complete`."""
         self._leave()
         response = error_response(self.context, self.request, refuse_deletion, error)
-        assert response is not None, "a deletion is always answered"
+        assert response is not None, "DeleteRecords must have an error response"
         self.context.send_response(response)
 
     def _leave(self) -> None:

@@ -56,7 +56,7 @@ def open_envelope(
 def _principal(principal: Buffer | None) -> KafkaPrincipal:
     try:
         if principal is None:
-            raise ProtocolError("no principal")
+            raise ProtocolError("the envelope has no principal")
         data, _ = decode(DefaultPrincipalData, 0, principal, _PRINCIPAL_VERSION_BYTES)
     except ProtocolError as error:
         raise KafkaError(
@@ -70,7 +70,7 @@ def _unpack(
     context: ControllerContext, caller: Caller, data: Buffer
 ) -> tuple[Api, ControllerContext, Message]:
     if len(data) < 4:
-        raise ProtocolError("an envelope without a request")
+        raise ProtocolError("the envelope does not contain a request")
     number, version = _key_and_version(data)
     if number not in FORWARDED or number not in SERVED_BY_CONTROLLER:
         raise KafkaError(
@@ -101,11 +101,11 @@ async def _serve(api: Api, context: ControllerContext, request: Message) -> Enve
     response: Message | None
     try:
         result = api.handler(context, request)
-        assert not isinstance(result, Generator), "nothing that is forwarded goes in slices"
+        assert not isinstance(result, Generator), "a forwarded API must not use a generator"
         response = result if result is None or isinstance(result, Message) else await result
     except KafkaError as error:
         if error.code is ErrorCode.NOT_CONTROLLER:
             raise
         response = api.refusal(context, request, error)
-    assert response is not None, "what is forwarded is always answered"
+    assert response is not None, "a forwarded request must have a response"
     return EnvelopeResponse(response_data=b"".join(context.encode_response(response)))

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.coordinators")
 
 _MESSAGE_SINCE = 6
-_DELETED = "group %s is deleted with its offsets; by %s"
+_DELETED = "group %s and its offsets were deleted by %s"
 
 
 @handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])

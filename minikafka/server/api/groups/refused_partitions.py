@@ -67,7 +67,7 @@ class PartlyRefusedResponse(PendingResponse):
     def fail(self, error: KafkaError) -> None:
         """Report `error` for all partitions that were passed to the coordinator."""
         refusal = self._refusal(self._context, self._request, error)
-        assert refusal is not None, "coordinators always answer"
+        assert refusal is not None, "a coordinator API must have an error response"
         self.answer(refusal)
 
     def _add_refused(self, response: Any) -> None:

@@ -142,7 +142,7 @@ def _append(
                 requested.partition.traffic.produce_refused(error.code)
             continue
         results.append((requested, appended))
-        assert requested.partition is not None, "it has been appended to"
+        assert requested.partition is not None, "a successful append resolves the partition"
         if not requested.partition.is_acknowledged(appended.required_offset, acks):
             required_offsets[requested.partition] = appended.required_offset
 

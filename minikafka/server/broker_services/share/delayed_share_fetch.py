@@ -220,7 +220,7 @@ class DelayedShareFetch:
     ) -> list[Acquired]:
         """Acquire records from `region` and shrink it to the batches that contain them."""
         led: LedSharePartition = self._session.partitions[place]
-        assert led.state is not None, "it has been read"
+        assert led.state is not None, "the state must be loaded before records are acquired"
         now_ms = self._manager.parts.age_clock.now_ms()
         try:
             batches = LogBatches(region, led.replica.log if config.read_committed else None)

@@ -92,7 +92,11 @@ class GroupStates:
                 )
             _raise_first(failures)
         except KafkaError as error:
-            logger.warning("share group %s: its partitions are not ready yet: %s", group_id, error)
+            logger.warning(
+                "share group %s: could not initialize its partitions, will retry: %s",
+                group_id,
+                error,
+            )
             await asyncio.sleep(_PAUSE_AFTER_FAILURE_S)
         finally:
             self._initializing.discard(group_id)

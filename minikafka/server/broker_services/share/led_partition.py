@@ -39,12 +39,12 @@ logger = logging.getLogger("minikafka.share")
 
 OnWritten = Callable[[KafkaError | None], None]
 
-_LOCK_ENDED: Final = "share group %s: %s, %s: the lock of delivery %d has ended"
+_LOCK_ENDED: Final = "share group %s: %s, %s: the acquisition lock of delivery %d expired"
 _GIVEN_UP: Final = (
-    "share group %s: %s, %s: given up after %d deliveries (share.delivery.count.limit)"
+    "share group %s: %s, %s: archived after %d failed deliveries (share.delivery.count.limit)"
 )
 _SKIPS: Final = (
-    "share group %s: %s begins at offset %d; records skipped: %d (share.auto.offset.reset)"
+    "share group %s: %s starts at offset %d, skipping %d record(s) (share.auto.offset.reset)"
 )
 _RETRY_S: Final = 0.5
 _VERIFY_AFTER_S: Final = 5.0
@@ -271,7 +271,7 @@ class LedSharePartition:
         # Retry, because closing would lose the locks and the changes that are not stored yet.
         if code in COORDINATOR_AWAY or (code and self.state is not None and code not in _OUTDATED):
             if not self._is_failing:
-                text = "share group %s waits for the share coordinator of %s: %s"
+                text = "share group %s: the share coordinator of %s failed, retrying: %s"
                 logger.warning(text, *self._names, error_code(code).name)
             self._is_failing = True
             self._parts.loop.call_later(_RETRY_S, self._retry)
@@ -320,7 +320,7 @@ class LedSharePartition:
         if reset == "earliest":
             return log.log_start_offset
         end_offset = self._end_at_first_fetch
-        assert end_offset is not None, "only a fetch has it loaded"
+        assert end_offset is not None, "only a fetch can trigger loading of the state"
         if reset == "latest":
             return end_offset
         since_ms = max(0, self._parts.wall_clock.now_ms() - offset_reset_duration_ms(reset))
@@ -360,7 +360,9 @@ class LedSharePartition:
             text = "The share group has not been assigned this partition."
             self.close(KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text))
         else:
-            logger.error("share group %s: the state of %s is refused: %s", *self._names, code.name)
+            logger.error(
+                "share group %s: could not read the share state of %s: %s", *self._names, code.name
+            )
             self.close(KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
 
     def _tell_unwritten(self, error: KafkaError | None, count: int | None = None) -> None:

@@ -151,7 +151,7 @@ class AddPartitionsToTxnManager:
     def _take_response(self, broker_id: int, asked: list[_Question], response: Any) -> None:
         whole = _error_of_all(response)
         if whole is not None:
-            logger.info("broker %d did not verify transactions: %s", broker_id, whole.name)
+            logger.info("could not verify transactions with broker %d: %s", broker_id, whole.name)
             for question in asked:
                 question.fail(whole)
             return

@@ -86,7 +86,9 @@ class TransactionMarkerChannelManager:
 
     def fail(self, error: KafkaError) -> None:
         """Log that the decision is not committed yet. The shard will emit the markers again."""
-        logger.info("the end of a transaction waits for its log: %s", error)
+        logger.info(
+            "could not store a transaction's outcome, so its markers are delayed: %s", error
+        )
 
     # -- to the leaders ---------------------------------------------------------------------------
 
@@ -134,7 +136,11 @@ class TransactionMarkerChannelManager:
         if isinstance(response, ChannelError):
             if broker_id not in self._unreachable:
                 self._unreachable[broker_id] = None
-                logger.info("markers for broker %d wait until it answers: %s", broker_id, response)
+                logger.info(
+                    "could not send transaction markers to broker %d, retrying: %s",
+                    broker_id,
+                    response,
+                )
             for pending, partitions in sent:
                 self._retry_later(pending, partitions)
             return
@@ -159,7 +165,7 @@ class TransactionMarkerChannelManager:
             elif code in _FENCING:
                 # A newer coordinator or an operator has taken over this transaction.
                 logger.warning(
-                    "%s: the marker for %s-%d is refused: %s",
+                    "transaction %s: the leader of %s-%d rejected the marker: %s",
                     pending.order.transactional_id,
                     *partition,
                     error_code(code).name,
@@ -190,7 +196,11 @@ class TransactionMarkerChannelManager:
 
     def not_completed(self, pending: _PendingMarkers, error: KafkaError) -> None:
         """Schedule a retry after the coordinator failed to record a transaction's completion."""
-        logger.info("the end of %s waits: %s", pending.order.transactional_id, error)
+        logger.info(
+            "could not mark transaction %s as complete, retrying: %s",
+            pending.order.transactional_id,
+            error,
+        )
         self._retry_later(pending, [])
 
 

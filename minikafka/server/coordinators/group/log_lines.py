@@ -6,8 +6,9 @@ The arguments of each message are the group id, the member id and the member's h
 from typing import Final
 
 SESSION_TIMED_OUT: Final = (
-    "group %s: member %s at %s is removed: its session has timed out, no heartbeat came"
+    "group %s: member %s at %s was removed because its session has timed out (no heartbeat)"
 )
 REBALANCE_TIMED_OUT: Final = (
-    "group %s: member %s at %s is removed: it has timed out in a rebalance (max.poll.interval.ms)"
+    "group %s: member %s at %s was removed because it timed out in a rebalance "
+    "(max.poll.interval.ms)"
 )

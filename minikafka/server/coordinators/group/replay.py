@@ -80,8 +80,8 @@ def replay_end_transaction(
 ) -> None:
     """Apply a transaction's pending offsets if it committed, and discard them otherwise."""
     for record in state.pending_offsets.end(producer_id, committed=committed):
-        assert isinstance(record.key, OffsetCommitKey), "no other record is kept back"
-        assert record.value is not None, "a deletion is no commit"
+        assert isinstance(record.key, OffsetCommitKey), "only offset records can be pending"
+        assert record.value is not None, "a pending offset cannot be a tombstone"
         _keep_offset(state, record.key, _current_form(record.value), wall_ms)
 
 

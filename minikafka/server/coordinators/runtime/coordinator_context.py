@@ -140,7 +140,7 @@ class CoordinatorContext(Generic[ShardT]):
             return True
         except (CorruptRecordError, ProtocolError) as error:
             self.unavailable = ErrorCode.NOT_COORDINATOR
-            logger.error("%s cannot be loaded: %s", self.name, error)
+            logger.error("could not load coordinator partition %s: %s", self.name, error)
             return True
         if loaded:
             self.unavailable = None
@@ -272,7 +272,7 @@ class CoordinatorContext(Generic[ShardT]):
                     else:
                         self._shard.replay_in_transaction(producer[0], record)
         except (KafkaError, UnencodableMessage) as error:
-            logger.warning("%s: a write was refused: %s", self.name, error)
+            logger.warning("%s: could not append coordinator records: %s", self.name, error)
             code = ErrorCode.UNKNOWN_SERVER_ERROR
             if isinstance(error, KafkaError):
                 code = _APPEND_ERRORS.get(error.code, code)

@@ -131,7 +131,7 @@ class CoordinatorLoader:
         try:
             about = schemas.decode_key(record.key or b"")
         except UnsupportedVersion as error:
-            logger.warning("a record is passed over: %s", error)
+            logger.warning("skipping a coordinator record of an unknown type: %s", error)
             return None
         if record.value is None:
             return CoordinatorRecord(about, None)

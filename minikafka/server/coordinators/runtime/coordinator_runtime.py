@@ -85,7 +85,7 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     def start(self) -> None:
         """Load the shards that this broker leads and start following leadership changes."""
-        assert not self._is_open, "started twice"
+        assert not self._is_open, "the coordinator runtime is already started"
         self._is_open = True
         for index in range(self.partition_count):
             self._follow_leadership(index)

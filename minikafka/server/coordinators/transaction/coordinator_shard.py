@@ -133,7 +133,7 @@ class TransactionCoordinatorShard:
             if transaction.updated_ms <= longest_ago_ms:
                 decision.records.append(to_record(transactional_id, None, 0))
                 decision.log(
-                    "transactional id %s is forgotten: unused for transactional.id.expiration.ms",
+                    "transactional id %s expired: it was unused for transactional.id.expiration.ms",
                     transactional_id,
                 )
 

@@ -151,8 +151,8 @@ def abort_timed_out(
                     raise
             else:
                 decision.log(
-                    "transaction %s is aborted and its producer fenced: it has timed out, open for "
-                    "more than %d ms (transaction.timeout.ms)",
+                    "transaction %s timed out, so it was aborted and its producer fenced: it was "
+                    "open for more than %d ms (transaction.timeout.ms)",
                     transactional_id,
                     transaction.timeout_ms,
                 )

@@ -33,7 +33,7 @@ def init_producer_id(
     CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
     transactional_id = request.transactional_id
-    assert transactional_id, "checked with the request"
+    assert transactional_id, "the handler must reject an empty transactional id"
     if not 0 < request.transaction_timeout_ms <= state.rules.max_timeout_ms:
         raise KafkaError(ErrorCode.INVALID_TRANSACTION_TIMEOUT)
     transaction = state.transactions.get(transactional_id)
@@ -46,7 +46,7 @@ def init_producer_id(
         if transaction.state == TransactionState.ONGOING:
             abort_and_fence(state, transactional_id, decision, now)
             decision.log(
-                "transaction %s is aborted and its producer fenced: its id is initialized anew",
+                "transaction %s was aborted and its producer fenced by an InitProducerId request",
                 transactional_id,
             )
             decision.answer(waiter, KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS))
@@ -65,7 +65,7 @@ def init_producer_id(
         state.write(decision, transactional_id, empty, now)
         if request.producer_id == NO_PRODUCER_ID and present.producer_epoch != NO_PRODUCER_EPOCH:
             decision.log(
-                "transactional id %s has a new producer, of epoch %d: those before it are fenced",
+                "transactional id %s has a new producer with epoch %d; older producers are fenced",
                 transactional_id,
                 transaction.producer_epoch,
             )

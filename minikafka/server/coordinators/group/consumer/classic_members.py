@@ -225,7 +225,7 @@ def sync(
         group, request.member_id, request.group_instance_id, request.generation_id
     )
     classic = member.metadata.classic_member_metadata
-    assert classic is not None, "checked above"
+    assert classic is not None, "_check_member accepts only classic members"
     protocol = classic.supported_protocols[0]
     if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or (
         request.protocol_name not in (None, protocol.name)

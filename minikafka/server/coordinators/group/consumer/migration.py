@@ -111,7 +111,7 @@ def _take_over(
 ) -> None:
     """Add a classic member to the draft, with its partitions as current and target assignment."""
     subscription = read_subscription(member.protocols[0][1])
-    assert subscription is not None, "the group has been checked"
+    assert subscription is not None, "_require_upgradable has validated all subscriptions"
     metadata = ConsumerGroupMemberMetadataValue(
         instance_id=member.instance_id,
         rack_id=subscription.rack_id,
@@ -190,7 +190,7 @@ def downgrade(
             continue
         metadata = member.metadata
         known = metadata.classic_member_metadata
-        assert known is not None, "only classic members stay"
+        assert known is not None, "only classic members can remain after a downgrade"
         # Use the current assignment instead of the target, because the member keeps consuming those
         # partitions until it rejoins.
         partitions = state.topics.by_name(member.assignment.held_by_source())

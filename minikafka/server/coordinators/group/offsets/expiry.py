@@ -88,7 +88,7 @@ def _expire(
             else:
                 left += 1
     if count := len(decision.records) - earlier_count:
-        decision.log("group %s: %d offsets expire (offsets.retention.minutes)", group_id, count)
+        decision.log("group %s: %d offsets expired (offsets.retention.minutes)", group_id, count)
     return left
 
 

@@ -91,5 +91,5 @@ class PendingOffsets:
                 break
             commits[each] = None
         record = commits[producer_id]
-        assert record is not None, "looked at by the caller"
+        assert record is not None, "the caller must skip superseded commits"
         return record

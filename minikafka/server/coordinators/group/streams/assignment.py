@@ -26,7 +26,7 @@ def begin_epoch_if_changed(
 ) -> None:
     """Start a new group epoch if a member, the topics or the number of standbys has changed."""
     group = draft.group
-    assert group.topology is not None, "the first member brings it"
+    assert group.topology is not None, "a joined streams group must have a topology"
     is_ready = group.configured(state.topics).obstacle is None
     validated = group.topology.epoch if is_ready else NOT_VALIDATED
     standby_count = state.configs.number(group.group_id, "streams.num.standby.replicas")
@@ -67,7 +67,7 @@ def assign_if_due(
 
 def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
     """Run the sticky assignor and return the targets. A group that is not ready has no tasks."""
-    assert group.topology is not None, "the first member brings it"
+    assert group.topology is not None, "a joined streams group must have a topology"
     subtopologies = group.topology.subtopologies
     counts = group.configured(state.topics).task_counts
     tasks = [(index, name) for name, count in counts.items() for index in range(count)]

@@ -61,7 +61,7 @@ class StreamsGroup(ModernGroup[ModernMember]):
 
     def configured(self, topics: TopicsView) -> ConfiguredTopology:
         """Return the topology resolved against the current topics, cached until they change."""
-        assert self.topology is not None, "the first member brings it"
+        assert self.topology is not None, "a joined streams group must have a topology"
         if self._configured is None or self._configured[0] != topics.version:
             self._configured = topics.version, configure(self.topology, topics.partition_count)
         return self._configured[1]

@@ -116,7 +116,7 @@ def _admit(
     is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
     group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
     membership.require_room(state, group, request.member_id)
-    assert request.topology is not None, "the request has been checked"
+    assert request.topology is not None, "a validated join must have a topology"
     brought = topology.from_request(request.topology)
     if group.topology is None:
         brought.check()
@@ -244,7 +244,7 @@ def _statuses(
     shutdown_requester: str | None,
 ) -> list[Status]:
     """Return all statuses that currently apply to the member. Every response repeats them."""
-    assert group.topology is not None, "the first member brings it"
+    assert group.topology is not None, "a joined streams group must have a topology"
     found = []
     own_epoch = member.metadata.topology_epoch
     if own_epoch < group.topology.epoch:
