@@ -13,7 +13,7 @@ from minikafka.server.security.authorizer.rights import Right
 if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
-NOT_ASKED: Final = -(2**31)
+NOT_REQUESTED: Final = -(2**31)
 """The value of the authorized operations field when the client did not request the field."""
 
 
@@ -23,7 +23,7 @@ def cluster_operations(caller: Caller, *, asked: bool) -> int:
     The result is 0 if the client may not describe the cluster.
     """
     if not asked:
-        return NOT_ASKED
+        return NOT_REQUESTED
     if not caller.may(Right.DESCRIBE_CLUSTER):
         return 0
     return caller.authorized_operations(ResourceType.CLUSTER)

@@ -18,18 +18,18 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
 
 
-def answer_with_all(
+def respond_with_listing(
     context: RequestContext,
     request: Message,
     runtime: CoordinatorRuntime[Any],
     *,
     element_type: type[Struct],
-    of_shard: Callable[[Any], Iterable[Struct | None]],
+    list_shard: Callable[[Any], Iterable[Struct | None]],
     make_response: Callable[[EncodedArray], Message],
 ) -> Steps[None]:
     """Collect entries from every coordinator shard and respond once the state read is committed.
 
-    `of_shard` yields the entries of one shard, and None for each entry that is filtered out. The
+    `list_shard` yields the entries of one shard, and None for each entry that is filtered out. The
     whole request fails with COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any shard is loading
     or has moved to another broker.
     """
@@ -37,7 +37,7 @@ def answer_with_all(
     encode = compile_element_encoder(response_class(context.api_key), element_type, context.version)
     for coordinator in coordinators:
         coordinator.require_active()
-        for element in of_shard(coordinator.shard):
+        for element in list_shard(coordinator.shard):
             if element is not None:
                 encode(element, listed.append)  # The garbage collector ignores bytes.
             yield

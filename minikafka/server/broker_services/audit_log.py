@@ -20,17 +20,17 @@ _MAX_NAME: Final = 255
 class AuditLog:
     """Logs each distinct denial at most once per `WINDOW_S`, as denied clients retry rapidly."""
 
-    __slots__ = ("_clock", "_told", "_window_end")
+    __slots__ = ("_clock", "_logged", "_window_end")
 
     def __init__(self, clock: Callable[[], float]) -> None:
         """`clock` returns the current time in seconds."""
         self._clock = clock
-        self._told: set[str] = set()
+        self._logged: set[str] = set()
         self._window_end = clock() + WINDOW_S
 
     def denied(self, principal: str, host: str, right: Right, name: str) -> None:
         """Log that a principal was denied a permission on the resource `name`."""
-        self._tell(
+        self._log_once(
             f"{principal!r} from {host} is denied {right.operation.name} on "
             f"{right.resource_type.name} {name[:_MAX_NAME]!r}"
         )
@@ -41,20 +41,20 @@ class AuditLog:
         Voters that deny each other for this reason never elect a leader, so the message names the
         fix.
         """
-        self._tell(
+        self._log_once(
             f"{principal!r} is denied because this controller has not loaded the ACLs yet; add the "
             "principals of all controllers to super.users"
         )
 
-    def _tell(self, line: str) -> None:
+    def _log_once(self, line: str) -> None:
         now = self._clock()
         if now >= self._window_end:
-            self._told, self._window_end = set(), now + WINDOW_S
-        if line in self._told or len(self._told) == MAX_LINES_PER_WINDOW:
+            self._logged, self._window_end = set(), now + WINDOW_S
+        if line in self._logged or len(self._logged) == MAX_LINES_PER_WINDOW:
             return
-        self._told.add(line)
+        self._logged.add(line)
         logger.info("%s", line)
-        if len(self._told) == MAX_LINES_PER_WINDOW:
+        if len(self._logged) == MAX_LINES_PER_WINDOW:
             logger.warning(
                 "too many authorization failures; no more are logged for %.0f s",
                 self._window_end - now,

@@ -138,12 +138,12 @@ class AutoTopicCreationManager:
                 logger.info(line, name, client_id)
             elif code != ErrorCode.TOPIC_ALREADY_EXISTS:  # Another broker won the race.
                 failures[name] = reason or f"error {code}"
-                if self._is_news(name):
+                if self._should_log_failure(name):
                     line = "topic %s was not created: error %d, %s"
-                    logger.warning(line, name, code, reason + _remedy(name, code))
+                    logger.warning(line, name, code, reason + _advice(name, code))
         return failures
 
-    def _is_news(self, name: str) -> bool:
+    def _should_log_failure(self, name: str) -> bool:
         """Return whether a failure to create the topic should be logged now.
 
         Failures for coordinator topics are rate-limited, because clients retry twice a second.
@@ -156,7 +156,7 @@ class AutoTopicCreationManager:
         return is_due
 
 
-def _remedy(topic: str, code: int) -> str:
+def _advice(topic: str, code: int) -> str:
     """Return advice to append to the log message if an internal topic needs more brokers.
 
     For example, a single-broker config file that predates share groups lacks their settings.

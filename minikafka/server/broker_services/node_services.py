@@ -12,10 +12,16 @@ from minikafka.server.broker_services.auto_creation import AutoTopicCreationMana
 from minikafka.server.broker_services.broker_channels import BrokerChannels
 from minikafka.server.broker_services.departed_brokers import DepartedBrokers
 from minikafka.server.broker_services.producer_ids import ProducerIdManager
-from minikafka.server.broker_services.transactions.managers import TransactionManagers
+from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager import (
+    AddPartitionsToTxnManager,
+)
+from minikafka.server.broker_services.transactions.marker_channel_manager import (
+    TransactionMarkerChannelManager,
+)
 from minikafka.server.coordinators.group_service import group_coordinators
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts
 from minikafka.server.coordinators.share_service import ShareCoordinators
+from minikafka.server.coordinators.transaction_service import transaction_coordinators
 from minikafka.server.replication.appending import RecordAppender
 from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.replication.transaction_verification import TransactionVerification
@@ -27,6 +33,10 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.controller import Controller
     from minikafka.server.broker_services.share.group_states import GroupStates
     from minikafka.server.broker_services.share.managers import ShareManagers
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
     from minikafka.server.metadata.image import MetadataImage, TopicImage
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.replication.fetch_session import FetchSessionCache
@@ -87,14 +97,33 @@ class ControllerServices(NodeServices):
     Here `controller` never forwards a request. A standby controller returns NOT_CONTROLLER.
     """
 
-    def __init__(self, quorum: RaftManager, **of_node: Any) -> None:
+    def __init__(self, quorum: RaftManager, **node_kwargs: Any) -> None:
         """The keyword arguments are passed on to `NodeServices`."""
-        super().__init__(**of_node)
+        super().__init__(**node_kwargs)
         self.quorum = quorum
 
     def has_caught_up(self) -> bool:
         """Return whether the quorum has caught up. The controller listener opens before that."""
         return self.quorum.has_caught_up()
+
+
+class TransactionManagers:
+    """Holds a broker's transaction `coordinators`, its sender of `markers` and its `verifier`."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        broker: BrokerParts,
+        producer_ids: ProducerIdManager,
+        channels: BrokerChannels,
+    ) -> None:
+        self.coordinators: CoordinatorRuntime[TransactionCoordinatorShard] = (
+            transaction_coordinators(settings, broker, producer_ids.next, lambda: self.markers)
+        )
+        self.markers: TransactionMarkerChannelManager = TransactionMarkerChannelManager(
+            self.coordinators, broker, channels
+        )
+        self.verifier = AddPartitionsToTxnManager(settings, self.coordinators, broker, channels)
 
 
 class BrokerServices(NodeServices):
@@ -106,10 +135,10 @@ class BrokerServices(NodeServices):
         replicas: ReplicaManager,
         fetch_sessions: FetchSessionCache,
         purgatory: Purgatory,
-        **of_node: Any,
+        **node_kwargs: Any,
     ) -> None:
         """The remaining keyword arguments are passed on to `NodeServices`."""
-        super().__init__(**of_node)
+        super().__init__(**node_kwargs)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions
         self.purgatory = purgatory

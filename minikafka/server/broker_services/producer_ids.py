@@ -79,7 +79,7 @@ class ProducerIdManager:
         try:
             while True:
                 try:
-                    block = await self._ask()
+                    block = await self._allocate_block()
                 except KafkaError as error:
                     # Producers that find no id get COORDINATOR_LOAD_IN_PROGRESS until this
                     # succeeds.
@@ -93,7 +93,7 @@ class ProducerIdManager:
         finally:
             self._fetching = False
 
-    async def _ask(self) -> range:
+    async def _allocate_block(self) -> range:
         broker = self._image.brokers.get(self._node_id)
         request = AllocateProducerIdsRequest(
             broker_id=self._node_id, broker_epoch=-1 if broker is None else broker.epoch

@@ -13,7 +13,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.types import Message
 from minikafka.server.state_machine import decision
 
-TOMBSTONES_AT_ONCE: Final = 1000
+MAX_TOMBSTONES_PER_STEP: Final = 1000
 """A shard may stop after this many tombstones for deleted topics. The runtime then calls it again.
 """
 

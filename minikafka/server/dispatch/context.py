@@ -101,7 +101,7 @@ class NodeContext:
         return Caller(connection.principal, connection.peer[0], self.services.authorizer)
 
     @property
-    def who(self) -> str:
+    def client_description(self) -> str:
         """A description of the client for log messages about changes that it makes."""
         return f"{self.principal} from {self.client_host}, client {self.client_id}"
 
@@ -133,9 +133,9 @@ class ForwardedContext(ControllerContext):
 
     __slots__ = ("_caller",)
 
-    def __init__(self, caller: Caller, *of_request: Any) -> None:
+    def __init__(self, caller: Caller, *context_args: Any) -> None:
         """The arguments after `caller` are passed on to `NodeContext`."""
-        super().__init__(*of_request)
+        super().__init__(*context_args)
         self._caller = caller
 
     @property

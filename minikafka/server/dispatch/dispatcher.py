@@ -77,7 +77,7 @@ class Dispatcher:
         if codec is None:
             if not api.min_version <= version <= api.max_version:
                 if key != ApiKey.API_VERSIONS:
-                    raise ProtocolError(_why_not_served(api, version))
+                    raise ProtocolError(_unsupported_version_message(api, version))
                 self._refuse_version(api, exchange, correlation_id)
                 return
             codec = api.codec(version)
@@ -105,7 +105,7 @@ class Dispatcher:
         try:
             result = api.handler(context, request)
         except Exception as error:
-            if _is_clients_fault(error):
+            if _is_malformed_request(error):
                 raise
             result = error_response(context, request, api.refusal, error)
         if isinstance(result, Message):
@@ -159,7 +159,7 @@ class Dispatcher:
         try:
             response = await result
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
-            if _is_clients_fault(error):
+            if _is_malformed_request(error):
                 context.exchange.close(str(error))
                 return
             response = error_response(context, request, api.refusal, error)
@@ -188,7 +188,7 @@ class _OwnRequest(RequestContext):
         self._on_response(response)
 
 
-def _why_not_served(api: Api, version: int) -> str:
+def _unsupported_version_message(api: Api, version: int) -> str:
     title = api.key.name.title().replace("_", "")
     dropped = "; Kafka 4 has dropped the older ones" if 0 <= version < api.min_version else ""
     return (
@@ -197,7 +197,7 @@ def _why_not_served(api: Api, version: int) -> str:
     )
 
 
-def _is_clients_fault(error: Exception) -> bool:
+def _is_malformed_request(error: Exception) -> bool:
     """Return whether `error` means that the request is malformed, which closes the connection.
 
     A response that cannot be encoded is the broker's fault and does not count.

@@ -89,9 +89,9 @@ def handles(
 
     def register(handler: Handler) -> Handler:
         guarded = _guarded(handler, needs) if needs else handler
-        for place in ((key, handler.__module__) for key in keys):
-            assert place not in _registered, place
-            _registered[place] = (guarded, refusal, (*(needs or ()), *checks))
+        for registration in ((key, handler.__module__) for key in keys):
+            assert registration not in _registered, registration
+            _registered[registration] = (guarded, refusal, (*(needs or ()), *checks))
         return handler
 
     return register

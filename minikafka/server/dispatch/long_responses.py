@@ -13,7 +13,7 @@ from minikafka.runtime.slices import Steps, run_in_slices
 from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import Refusal, error_response, respond
 
-_STRUCTS_AT_ONCE: Final = 2000
+_MAX_STRUCTS_PER_STEP: Final = 2000
 """The number of structs that can be encoded in one or two milliseconds."""
 
 
@@ -29,7 +29,7 @@ def _respond(
 ) -> Steps[None]:
     try:
         response = yield from work
-        if response is not None and _count(response) > _STRUCTS_AT_ONCE:
+        if response is not None and _count(response) > _MAX_STRUCTS_PER_STEP:
             yield from _encode_arrays(type(response), context.version, response)
     except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
         response = error_response(context, request, refusal, error)
@@ -42,7 +42,7 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
     for name, element_type, elements in _unencoded_arrays(struct):
         encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
         for element in elements:
-            if _count(element) > _STRUCTS_AT_ONCE:
+            if _count(element) > _MAX_STRUCTS_PER_STEP:
                 yield from _encode_arrays(message, version, element)
             encode(element, encoded.append)
             yield
@@ -55,7 +55,7 @@ def _count(struct: Struct) -> int:
     for _, element_type, elements in _unencoded_arrays(struct):
         count += len(elements)
         for element in elements if _array_fields(element_type) else ():
-            if count > _STRUCTS_AT_ONCE:
+            if count > _MAX_STRUCTS_PER_STEP:
                 return count
             count += _count(element)
     return count

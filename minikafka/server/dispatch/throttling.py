@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 _SIZE_PREFIX_BYTES: Final = 4
 _BROKERS_ADD_PARTITIONS_SINCE: Final = 4
 _PERCENT_PER_NS: Final = 100 / 1e9
-_LOOK_EVERY_S: Final = 60.0
+_CHECK_INTERVAL_S: Final = 60.0
 """The interval at which muted connections are checked, so that closed ones are released."""
 
 
@@ -107,7 +107,9 @@ class Throttler:
             self._unmute(connection)
 
     def _unmute_later(self, connection: ClientConnection, left_s: float) -> None:
-        delay_s = min(ceil(left_s * 1000) / 1000, _LOOK_EVERY_S)  # Round up to a whole millisecond.
+        delay_s = min(
+            ceil(left_s * 1000) / 1000, _CHECK_INTERVAL_S
+        )  # Round up to a whole millisecond.
         self._loop.call_later(delay_s, self._unmute_if_due, connection)
 
     def _unmute_if_due(self, connection: ClientConnection) -> None:

@@ -72,9 +72,9 @@ async def test_the_answer_is_the_same(
     full: Any, asked: Any, version: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with slices_of(), monkeypatch.context() as patch:
-        patch.setattr("minikafka.server.dispatch.long_responses._STRUCTS_AT_ONCE", 1 << 30)
+        patch.setattr("minikafka.server.dispatch.long_responses._MAX_STRUCTS_PER_STEP", 1 << 30)
         at_once = await full.ask(asked, version)
-    monkeypatch.setattr("minikafka.server.dispatch.long_responses._STRUCTS_AT_ONCE", 10)
+    monkeypatch.setattr("minikafka.server.dispatch.long_responses._MAX_STRUCTS_PER_STEP", 10)
     assert await (await begun(full, asked, version)) == at_once
 
 

@@ -11,7 +11,7 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 from minikafka.protocol.types import ZERO_UUID
 
 ALL_VERSIONS = range(14)
-NOT_ASKED = -(2**31)
+NOT_REQUESTED = -(2**31)
 
 
 def asking(*names: str | None, **rest: Any) -> MetadataRequest:
@@ -38,7 +38,7 @@ async def test_tells_brokers_and_leaders_in_every_version(cluster: Any, version:
         (p.error_code, p.partition_index, p.leader_id, p.leader_epoch, p.replica_nodes, p.isr_nodes)
         for p in topic.partitions
     ] == [(0, index, 1, 0 if version >= 7 else -1, [1], [1]) for index in range(2)]
-    assert topic.topic_authorized_operations == NOT_ASKED
+    assert topic.topic_authorized_operations == NOT_REQUESTED
 
 
 @pytest.mark.parametrize("version", ALL_VERSIONS)

@@ -74,7 +74,7 @@ async def incremental_alter_configs(
     if not request.validate_only:
         for resource, outcome in zip(request.resources, outcomes, strict=True):
             if resource.resource_type == BROKER_LOGGER_RESOURCE and outcome == _DONE:
-                apply_changes(operations(resource), context.who)
+                apply_changes(operations(resource), context.client_description)
     return incremental.IncrementalAlterConfigsResponse(
         responses=_results(request, outcomes, incremental.AlterConfigsResourceResponse)
     )
@@ -161,7 +161,7 @@ def _check(
         check_node(context, name)
         check_changes(operations)
     elif kind == BROKER_RESOURCE:
-        validate_broker_config_change(context, name, operations, keeps_others=with_loggers)
+        validate_broker_config_change(context, name, operations, is_incremental=with_loggers)
     elif kind not in _FORWARDED_RESOURCES:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {kind}")
 
@@ -180,8 +180,8 @@ def _key(resource: Any) -> tuple[int, str]:
 
 def _failed(error: KafkaError) -> Outcome:
     # Kafka sends UNKNOWN_SERVER_ERROR without a message.
-    foreseen = error.code is not ErrorCode.UNKNOWN_SERVER_ERROR
-    return int(error.code), error.message if foreseen else None
+    is_expected = error.code is not ErrorCode.UNKNOWN_SERVER_ERROR
+    return int(error.code), error.message if is_expected else None
 
 
 def _results(

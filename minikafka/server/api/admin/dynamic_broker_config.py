@@ -36,11 +36,11 @@ def check_node(context: RequestContext, name: str) -> None:
 
 
 def validate_broker_config_change(
-    context: RequestContext, name: str, alterations: Iterable[Alteration], *, keeps_others: bool
+    context: RequestContext, name: str, alterations: Iterable[Alteration], *, is_incremental: bool
 ) -> None:
     """Check that a running broker can apply the config changes.
 
-    If `keeps_others` is true, the changes are incremental and are validated together with the
+    If `is_incremental` is true, the changes are incremental and are validated together with the
     existing dynamic configs. Raises INVALID_REQUEST if a value is invalid, needs a restart or
     differs too much from the current value. Raises INVALID_CONFIG for an APPEND to a setting that
     is not a list.
@@ -56,7 +56,7 @@ def validate_broker_config_change(
         if operation not in _OPERATIONS:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown operations type {operation}")
     cluster_wide = name == ALL_BROKERS
-    present = services.image.config(BROKER_RESOURCE, name) if keeps_others else {}
+    present = services.image.config(BROKER_RESOURCE, name) if is_incremental else {}
     try:
         altered = alter_broker(present, changes, services.settings, cluster_wide=cluster_wide)
         cluster = services.image.config(BROKER_RESOURCE, ALL_BROKERS)
@@ -72,11 +72,11 @@ def validate_broker_config_change(
         raise KafkaError(error_code(error.error_code), str(error)) from error
 
 
-def resource_id(name: str, whose: str) -> int:
+def resource_id(name: str, label: str) -> int:
     """Parse a resource name as a node id. Raises INVALID_REQUEST if the name is not an integer."""
     digits = name.removeprefix("-")
     if not (digits.isascii() and digits.isdecimal()):
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, f"{whose} id must be an integer, but it is: {name}"
+            ErrorCode.INVALID_REQUEST, f"{label} id must be an integer, but it is: {name}"
         )
     return int(name)

@@ -48,11 +48,13 @@ def check_changes(changes: Iterable[Alteration]) -> None:
         _check(name, operation, level, known)
 
 
-def apply_changes(changes: Iterable[Alteration], who: str) -> None:
+def apply_changes(changes: Iterable[Alteration], client_description: str) -> None:
     """Apply log level changes that `check_changes` has accepted."""
     for name, operation, level in changes:
-        told = level if operation == Operation.SET else "the level of the root logger"
-        _CHANGES.info("the level of logger %s was set to %s by %s", name, told, who)
+        new_level = level if operation == Operation.SET else "the level of the root logger"
+        _CHANGES.info(
+            "the level of logger %s was set to %s by %s", name, new_level, client_description
+        )
         _logger(name).setLevel(
             _LEVELS[level or ""] if operation == Operation.SET else logging.NOTSET
         )

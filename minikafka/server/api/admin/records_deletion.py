@@ -115,7 +115,7 @@ def _delete(
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error
     if end_offset > start_offset:
         line = "%s: offsets %d to %d were deleted by %s (DeleteRecords)"
-        logger.info(line, partition.name, start_offset, end_offset - 1, context.who)
+        logger.info(line, partition.name, start_offset, end_offset - 1, context.client_description)
     services.purgatory.changed(partition)
     if partition.followers:
         services.replicas.follower_fetch_waits.expire_now(partition)
@@ -163,7 +163,7 @@ class PendingDeletion:
 
     def is_complete(self) -> bool:
         """Update the results of the pending partitions and return whether all of them are done."""
-        still = []
+        pending_waits = []
         for wait in self.waits:
             partition, required_offset, done = wait
             if not partition.is_leader:
@@ -172,11 +172,11 @@ class PendingDeletion:
             else:
                 done.low_watermark = _low_watermark(self.context.services, partition)
                 if done.low_watermark < required_offset:
-                    still.append(wait)
+                    pending_waits.append(wait)
                     continue
             partition.waiting_deletions.pop(self, None)
-        self.waits = still
-        return not still
+        self.waits = pending_waits
+        return not pending_waits
 
     def try_complete(self) -> None:
         """Send the response if all partitions are done. Called when a follower or the leader

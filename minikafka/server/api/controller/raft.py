@@ -24,6 +24,6 @@ from minikafka.server.security.authorizer.rights import Right
     ApiKey.UPDATE_RAFT_VOTER,
     needs=[Right.CLUSTER_ACTION],
 )
-async def ask_quorum(context: ControllerContext, request: Message) -> Message:
+async def serve_raft_request(context: ControllerContext, request: Message) -> Message:
     """Pass the request to this node's Raft replica, which may hold a Fetch for new data."""
     return await context.services.quorum.serve(request, context.version)

@@ -141,10 +141,10 @@ def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
         creates = _creates(context, request)
         names = dict.fromkeys(topic.name for topic in asked if topic.name is not None)
         answers = [_by_name(image, caller, name, creates) for name in names]
-    return sorted(answers, key=_place)
+    return sorted(answers, key=_sort_order)
 
 
-def _place(answer: TopicImage | MetadataResponseTopic) -> int:
+def _sort_order(answer: TopicImage | MetadataResponseTopic) -> int:
     if isinstance(answer, TopicImage):
         return 1
     if answer.error_code == ErrorCode.UNKNOWN_TOPIC_ID:

@@ -29,7 +29,7 @@ from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 
 _VERSION_OF_LISTENER_ERRORS = 6
 _VERSION_OF_TAGS = 9
-_UNSEEN = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+_HIDDEN_TOPIC_ERRORS = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _WORK_PER_STEP = 2000
 """The work units to spend before yielding (about 1 ms). One unit is one reused partition."""
 _WORK_OF_FINDING = 2
@@ -41,7 +41,7 @@ _INDEX = slice(2, 6)
 _MAX_VARIANTS = 8
 
 
-class _Alike(NamedTuple):
+class _PartitionTemplate(NamedTuple):
     """A template that encodes partitions equal to `partition` with `pack(before, index, after)`."""
 
     partition: PartitionImage
@@ -62,7 +62,7 @@ class TopicMetadata:
         self.view = ListenerView(context)
         self._context = context
         self._with_operations = with_operations
-        self._alike: dict[tuple[int, ...], _Alike] = {}
+        self._templates: dict[tuple[int, ...], _PartitionTemplate] = {}
         self._encode_topic, self._encode_partition = (
             compile_element_encoder(MetadataResponse, element, context.version)
             for element in (MetadataResponseTopic, MetadataResponsePartition)
@@ -81,13 +81,16 @@ class TopicMetadata:
         encoded = EncodedArray()
         for answer in answers:
             if isinstance(answer, MetadataResponseTopic):
-                data, is_seen = self._encoded(answer), answer.error_code not in _UNSEEN
+                data, is_visible = (
+                    self._encoded(answer),
+                    answer.error_code not in _HIDDEN_TOPIC_ERRORS,
+                )
             else:
                 if not self._is_known(answer):
                     for _ in self.prepare([answer]):
                         pass
-                data, is_seen = self._known[answer.name][1], True
-            if self._with_operations and is_seen:
+                data, is_visible = self._known[answer.name][1], True
+            if self._with_operations and is_visible:
                 data = self._put_operations(data, answer.name or "")
             encoded.append(data)
         return encoded
@@ -120,11 +123,11 @@ class TopicMetadata:
             for index in sorted(topic.partitions):
                 if (partition := topic.partitions[index]) is not last:
                     last, key = partition, (partition.partition_epoch, *partition.replicas)
-                    like = self._alike.get(key)
-                    if like is None or like.partition != partition:
-                        like = self._alike[key] = self._encode_like(partition)
+                    template = self._templates.get(key)
+                    if template is None or template.partition != partition:
+                        template = self._templates[key] = self._build_template(partition)
                         work += _WORK_OF_ENCODING
-                    _, pack, before, after = like
+                    _, pack, before, after = template
                     work += _WORK_OF_FINDING
                 partitions.append(pack(before, index, after))
                 work += 1
@@ -141,11 +144,13 @@ class TopicMetadata:
             )
             self._known[topic.name] = topic, self._encoded(answer)
 
-    def _encode_like(self, partition: PartitionImage) -> _Alike:
+    def _build_template(self, partition: PartitionImage) -> _PartitionTemplate:
         encoded: list[bytes] = []
         self._encode_partition(_partition(self._context, partition, self.view), encoded.append)
         before, after = encoded[0][: _INDEX.start], encoded[0][_INDEX.stop :]
-        return _Alike(partition, _layout_of(f">{len(before)}si{len(after)}s").pack, before, after)
+        return _PartitionTemplate(
+            partition, _layout_of(f">{len(before)}si{len(after)}s").pack, before, after
+        )
 
     def _is_known(self, topic: TopicImage) -> bool:
         if topic.name not in self._known:

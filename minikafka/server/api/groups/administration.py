@@ -29,7 +29,7 @@ from minikafka.protocol.messages.list_groups import (
     ListGroupsResponse,
 )
 from minikafka.runtime.slices import Steps
-from minikafka.server.api.coordinator_listing import answer_with_all
+from minikafka.server.api.coordinator_listing import respond_with_listing
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
@@ -55,16 +55,16 @@ def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[No
     caller = context.caller
     sees_all = caller.may(Right.DESCRIBE_CLUSTER)
 
-    def of_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
+    def list_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
         for group in shard.list_groups(request.states_filter, request.types_filter):
             yield group if sees_all or caller.may(Right.DESCRIBE_GROUP, group.group_id) else None
 
-    return answer_with_all(
+    return respond_with_listing(
         context,
         request,
         context.services.groups,
         element_type=ListedGroup,
-        of_shard=of_shard,
+        list_shard=list_shard,
         make_response=lambda groups: ListGroupsResponse(groups=groups),
     )
 
@@ -159,7 +159,7 @@ def _delete(
     group = shard.state.modern_groups.get(group_id)
     if group is None or group.kind.commits_offsets:
         shard.delete_group(group_id, waiter, decision)
-        decision.log(_DELETED, group_id, context.who)
+        decision.log(_DELETED, group_id, context.client_description)
     else:
         context.services.scope.spawn(
             _delete_share_group(context, group_id, waiter), "delete a share group"
@@ -173,5 +173,5 @@ async def _delete_share_group(context: RequestContext, group_id: str, waiter: Wa
     except KafkaError as error:
         waiter.fail(error)
     else:
-        logger.info(_DELETED, group_id, context.who)
+        logger.info(_DELETED, group_id, context.client_description)
         waiter.answer(DeletableGroupResult(group_id=group_id))

@@ -37,12 +37,11 @@ from minikafka.server.security.authorizer.rights import Right
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from minikafka.protocol.types import TopicPartition
     from minikafka.server.broker_services.node_services import BrokerServices
 
 _UNKNOWN: Final = -1
 _LAG_SINCE: Final = 1
-
-Place = tuple[str, int]
 
 
 def _refuse_group(group_id: str, error: KafkaError) -> DescribeShareGroupOffsetsResponseGroup:
@@ -110,19 +109,21 @@ async def _describe(
             elif topic is not None and index in topic.partitions:
                 asked.append((SharePartitionKey(group_id, topic.topic_id, index), name, answer))
     summaries = await services.share_group_states.summaries(key for key, _, _ in asked)
-    begun = [(name, key.partition) for key, name, _ in asked if summaries[key].start_offset >= 0]
-    places = begun if context.version >= _LAG_SINCE else []
-    starts, ends = [await _log_offsets(services, places, each) for each in (EARLIEST, LATEST)]
+    started = [(name, key.partition) for key, name, _ in asked if summaries[key].start_offset >= 0]
+    topic_partitions = started if context.version >= _LAG_SINCE else []
+    starts, ends = [
+        await _log_offsets(services, topic_partitions, each) for each in (EARLIEST, LATEST)
+    ]
     for key, name, answer in asked:
-        summary, place = summaries[key], (name, key.partition)
+        summary, topic_partition = summaries[key], (name, key.partition)
         if summary.error_code:
             answer.error_code, answer.error_message = summary.error_code, summary.error_message
         else:
             answer.start_offset, answer.leader_epoch = summary.start_offset, summary.leader_epoch
-            if place in ends and summary.delivery_complete_count >= 0:
-                lag = ends[place] - summary.start_offset - summary.delivery_complete_count
+            if topic_partition in ends and summary.delivery_complete_count >= 0:
+                lag = ends[topic_partition] - summary.start_offset - summary.delivery_complete_count
                 # Records that retention has deleted do not count towards the lag.
-                answer.lag = min(lag, ends[place] - starts.get(place, 0))
+                answer.lag = min(lag, ends[topic_partition] - starts.get(topic_partition, 0))
     return described
 
 
@@ -146,11 +147,11 @@ async def _wanted(
 
 
 async def _log_offsets(
-    services: BrokerServices, places: Iterable[Place], timestamp: int
-) -> dict[Place, int]:
+    services: BrokerServices, topic_partitions: Iterable[TopicPartition], timestamp: int
+) -> dict[TopicPartition, int]:
     """Query the partition leaders with ListOffsets. Partitions whose lookup fails are omitted."""
     by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
-    for name, index in dict.fromkeys(places):
+    for name, index in dict.fromkeys(topic_partitions):
         partition = services.image.partition(name, index)
         if partition is not None and partition.leader != NO_LEADER:
             wanted = ListOffsetsPartition(partition_index=index, timestamp=timestamp)

@@ -26,7 +26,7 @@ from minikafka.server.coordinators.group.streams.descriptions import describe
 from minikafka.server.coordinators.group.streams.heartbeat import heartbeat
 from minikafka.server.coordinators.group.streams.topology import (
     check_topic_names,
-    listing,
+    format_names,
     topic_names,
 )
 from minikafka.server.dispatch.context import RequestContext
@@ -55,10 +55,10 @@ class _PendingHeartbeat(PendingResponse):
         response, missing_topics = result
         if missing_topics:
             pause_s = _HEARTBEATS_BETWEEN_ATTEMPTS * response.heartbeat_interval_ms / 1000
-            hindrance = self._create(missing_topics, pause_s)
+            failure_reason = self._create(missing_topics, pause_s)
             for status in response.status:
-                if hindrance and status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
-                    status.status_detail += f"; {hindrance}"
+                if failure_reason and status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
+                    status.status_detail += f"; {failure_reason}"
         super().answer(response)
 
     def _create(self, topics: Sequence[CreatableTopic], pause_s: float) -> str | None:
@@ -70,12 +70,12 @@ class _PendingHeartbeat(PendingResponse):
         if not caller.may(Right.CREATE_IN_CLUSTER) and (
             denied := [each.name for each in topics if caller.denial(Right.CREATE_TOPIC, each.name)]
         ):
-            return f"Unauthorized to CREATE on topics {listing(denied)}."
+            return f"Unauthorized to CREATE on topics {format_names(denied)}."
         failures = context.services.auto_topic_creation.create_streams_topics(
             topics, context.client_id, caller, pause_s
         )
         reasons = [f"{name} ({reason[:_REASON_LENGTH]})" for name, reason in failures.items()]
-        return f"Creation failed: {listing(reasons)}." if reasons else None
+        return f"Creation failed: {format_names(reasons)}." if reasons else None
 
 
 @handles(

@@ -98,7 +98,7 @@ def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | Non
         if isinstance(results, KafkaError):
             context.send_response(refuse_fetch(context, request, results))
         elif isinstance(context, MeteredContext) and not context.may_send(_size_bytes(results)):
-            context.send_response(_withheld(context, partitions, results, is_incremental))
+            context.send_response(_throttled_response(context, partitions, results, is_incremental))
         else:
             context.send_response(_response(context, partitions, results))
 
@@ -154,7 +154,7 @@ def _size_bytes(results: FetchResults) -> int:
     return sum(read.size for _, read in results if isinstance(read, PartitionRead))
 
 
-def _withheld(
+def _throttled_response(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults, in_session: bool
 ) -> FetchResponse:
     """Build an empty response for a client that exceeds its quota, and release the data read.

@@ -182,7 +182,7 @@ def _find(
     if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
         return NOTHING
     end = _readable_end(request, partition)
-    lags = request.replica_id == CONSUMER and _lags_behind_its_epoch(partition)
+    lags = request.replica_id == CONSUMER and _high_watermark_lags(partition)
     if timestamp == LATEST:
         if lags:
             raise _not_available(context.version)
@@ -207,7 +207,7 @@ def _readable_end(request: ListOffsetsRequest, partition: Partition) -> int:
     return partition.high_watermark
 
 
-def _lags_behind_its_epoch(partition: Partition) -> bool:
+def _high_watermark_lags(partition: Partition) -> bool:
     """Return whether the high watermark is still below the start of the current leader epoch.
 
     Just after an election, the new leader's high watermark may be lower than the old leader's.

@@ -68,12 +68,18 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
     """
     group_id, member_id = _member(context, request)
     manager, epoch = context.services.share.partitions, request.share_session_epoch
-    said = {place: batches for place, batches in _named(request).items() if batches}
-    asks_for = request.max_wait_ms or request.min_bytes or request.max_bytes or request.max_records
+    acknowledgements = {
+        topic_partition: batches
+        for topic_partition, batches in _acknowledgements_by_partition(request).items()
+        if batches
+    }
+    has_fetch_limits = (
+        request.max_wait_ms or request.min_bytes or request.max_bytes or request.max_records
+    )
     if (
         request.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT)
-        or (request.is_renew_ack and asks_for)
-        or (epoch == INITIAL_EPOCH and said)
+        or (request.is_renew_ack and has_fetch_limits)
+        or (epoch == INITIAL_EPOCH and acknowledgements)
     ):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if epoch != INITIAL_EPOCH:
@@ -84,7 +90,7 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
         try:
             session = manager.open_session(group_id, member_id, context.exchange.connection)
         except KafkaError as error:
-            _LateRefusal(context, request, error)
+            _DelayedErrorResponse(context, request, error)
             return
     for topic in request.topics if epoch != FINAL_EPOCH else ():
         for partition in topic.partitions:
@@ -94,7 +100,11 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
             manager.forget(session, (forgotten.topic_id, index))
     deadline_ms = context.now_ms() + request.max_wait_ms
     _acknowledge(
-        context, request, session, said, partial(_fetch, context, request, session, deadline_ms)
+        context,
+        request,
+        session,
+        acknowledgements,
+        partial(_fetch, context, request, session, deadline_ms),
     )
 
 
@@ -111,19 +121,19 @@ def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> No
 
     def respond(acknowledged: Acknowledged) -> None:
         answers = {
-            place: share_acknowledge.PartitionData(partition_index=place[1])
-            for place in acknowledged
+            topic_partition: share_acknowledge.PartitionData(partition_index=topic_partition[1])
+            for topic_partition in acknowledged
         }
-        for place, error in acknowledged.items():
+        for topic_partition, error in acknowledged.items():
             if error is not None:
-                answers[place].error_code = int(error.code)
-                answers[place].error_message = error.message
+                answers[topic_partition].error_code = int(error.code)
+                answers[topic_partition].error_message = error.message
         response = ShareAcknowledgeResponse()
         _fill(context, response, share_acknowledge.ShareAcknowledgeTopicResponse, session, answers)
         response.node_endpoints = _leader_hints(context, share_acknowledge, answers, acknowledged)
         context.send_response(response)
 
-    _acknowledge(context, request, session, _named(request), respond)
+    _acknowledge(context, request, session, _acknowledgements_by_partition(request), respond)
 
 
 def _member(context: RequestContext, request: Request) -> tuple[str, str]:
@@ -137,24 +147,24 @@ def _member(context: RequestContext, request: Request) -> tuple[str, str]:
     return request.group_id, request.member_id
 
 
-def _named(request: Request) -> dict[TopicIdPartition, list[Any]]:
+def _acknowledgements_by_partition(request: Request) -> dict[TopicIdPartition, list[Any]]:
     """Return the request's acknowledgement batches by partition, merging duplicate partitions."""
-    named: dict[TopicIdPartition, list[Any]] = {}
+    by_partition: dict[TopicIdPartition, list[Any]] = {}
     for topic in request.topics:
         for partition in topic.partitions:
-            place = topic.topic_id, partition.partition_index
-            named.setdefault(place, []).extend(partition.acknowledgement_batches)
-    return named
+            topic_partition = topic.topic_id, partition.partition_index
+            by_partition.setdefault(topic_partition, []).extend(partition.acknowledgement_batches)
+    return by_partition
 
 
 def _acknowledge(
     context: RequestContext,
     request: Request,
     session: ShareSession,
-    said: dict[TopicIdPartition, list[Any]],
-    then: Callable[[Acknowledged], None],
+    acknowledgements: dict[TopicIdPartition, list[Any]],
+    on_acknowledged: Callable[[Acknowledged], None],
 ) -> None:
-    """Apply acknowledgements and call `then` when every partition has a result.
+    """Apply acknowledgements and call `on_acknowledged` when every partition has a result.
 
     The share session is closed if this is its final request.
     """
@@ -162,19 +172,21 @@ def _acknowledge(
     acknowledged: Acknowledged = {}
     is_applied = False
 
-    def done(place: TopicIdPartition, error: KafkaError | None) -> None:
-        acknowledged[place] = error
-        if is_applied and len(acknowledged) == len(said):
-            then(acknowledged)
+    def done(topic_partition: TopicIdPartition, error: KafkaError | None) -> None:
+        acknowledged[topic_partition] = error
+        if is_applied and len(acknowledged) == len(acknowledgements):
+            on_acknowledged(acknowledged)
 
-    for place, batches in said.items():
-        on_written = partial(done, place)
-        manager.acknowledge(session, place, batches, caller, request.is_renew_ack, on_written)
+    for topic_partition, batches in acknowledgements.items():
+        on_written = partial(done, topic_partition)
+        manager.acknowledge(
+            session, topic_partition, batches, caller, request.is_renew_ack, on_written
+        )
     if request.share_session_epoch == FINAL_EPOCH:
         manager.close_session(session)
     is_applied = True
-    if len(acknowledged) == len(said):
-        then(acknowledged)
+    if len(acknowledged) == len(acknowledgements):
+        on_acknowledged(acknowledged)
 
 
 def _fetch(
@@ -220,18 +232,18 @@ def _respond(
         context.send_response(refuse(context, request, results))
         return
     answers = {
-        place: share_fetch.PartitionData(partition_index=place[1])
-        for place in (*results, *acknowledged, *session.unanswered)
+        topic_partition: share_fetch.PartitionData(partition_index=topic_partition[1])
+        for topic_partition in (*results, *acknowledged, *session.unanswered)
     }
     session.unanswered.clear()
     errors, size_bytes = {}, 0
-    for place, error in acknowledged.items():
+    for topic_partition, error in acknowledged.items():
         if error is not None:
-            errors[place] = error
-            answers[place].acknowledge_error_code = int(error.code)
-            answers[place].acknowledge_error_message = error.message
-    for place, result in results.items():
-        answer = answers[place]
+            errors[topic_partition] = error
+            answers[topic_partition].acknowledge_error_code = int(error.code)
+            answers[topic_partition].acknowledge_error_message = error.message
+    for topic_partition, result in results.items():
+        answer = answers[topic_partition]
         if isinstance(result, AcquiredRecords):
             size_bytes += result.records.size
             answer.records = result.records
@@ -240,7 +252,7 @@ def _respond(
                 for first, last, n in result.ranges
             ]
         else:
-            errors[place] = result
+            errors[topic_partition] = result
             answer.error_code, answer.error_message = int(result.code), result.message
     if isinstance(context, MeteredContext):
         context.charge_fetched(size_bytes)
@@ -276,7 +288,7 @@ def _leader_hints(
     return add_leader_hints(context, failed, messages.LeaderIdAndEpoch, messages.NodeEndpoint)
 
 
-class _LateRefusal:
+class _DelayedErrorResponse:
     """An error response that is delayed by the request's maximum wait time.
 
     It is used when the share session cache is full, so that the client does not retry in a tight

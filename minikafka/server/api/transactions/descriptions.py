@@ -23,7 +23,7 @@ from minikafka.protocol.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from minikafka.runtime.slices import Steps
-from minikafka.server.api.coordinator_listing import answer_with_all
+from minikafka.server.api.coordinator_listing import respond_with_listing
 from minikafka.server.coordinators.transaction.descriptions import STATES
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
@@ -51,7 +51,7 @@ def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps
     wall_ms = context.services.wall_clock.now_ms()
     unknown_states = [each for each in request.state_filters if each not in STATES]
 
-    def of_shard(
+    def list_shard(
         shard: TransactionCoordinatorShard,
     ) -> Iterator[list_transactions.TransactionState | None]:
         for each in shard.list_transactions(request, wall_ms):
@@ -59,12 +59,12 @@ def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps
             is_wanted = pattern is None or pattern.matches(name)
             yield each if is_wanted and caller.may(describe, name) else None
 
-    return answer_with_all(
+    return respond_with_listing(
         context,
         request,
         context.services.transactions,
         element_type=list_transactions.TransactionState,
-        of_shard=of_shard,
+        list_shard=list_shard,
         make_response=lambda listed: ListTransactionsResponse(
             unknown_state_filters=unknown_states, transaction_states=listed
         ),

@@ -46,7 +46,7 @@ _ABORTABLE_SINCE = 5
 _EPOCH_FOR_EACH_SINCE = 5
 
 
-def known_error(context: RequestContext, error: KafkaError) -> int:
+def error_code_for_version(context: RequestContext, error: KafkaError) -> int:
     """Return the code of `error`, or an older equivalent if the request's version needs one."""
     if error.code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
         return int(ErrorCode.INVALID_PRODUCER_EPOCH)
@@ -60,7 +60,7 @@ def refuse_partitions(
     context: RequestContext, request: AddPartitionsToTxnRequest, error: KafkaError
 ) -> AddPartitionsToTxnResponse:
     """Build a response that reports `error` at the top level, or for every partition before v4."""
-    code = known_error(context, error)
+    code = error_code_for_version(context, error)
     if context.version >= _BATCHED_SINCE:
         return AddPartitionsToTxnResponse(error_code=code)
     topics = request.v3_and_below_topics
@@ -122,7 +122,7 @@ def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRe
         def refuse(
             error: KafkaError, transaction: AddPartitionsToTxnTransaction = transaction
         ) -> AddPartitionsToTxnResult:
-            return _answer(transaction, lambda _: known_error(context, error))
+            return _answer(transaction, lambda _: error_code_for_version(context, error))
 
         _add(context, transaction, whole.part(index, refuse))
 
@@ -145,10 +145,10 @@ def _refused_partitions(
     are not checked.
     """
     image = context.services.image
-    is_judged = context.version < _BATCHED_SINCE
+    checks_acls = context.version < _BATCHED_SINCE
     refused = {}
     for topic in transaction.topics:
-        is_denied = is_judged and (
+        is_denied = checks_acls and (
             topic.name in INTERNAL_TOPICS or context.caller.denial(Right.WRITE_TOPIC, topic.name)
         )
         for index in topic.partitions:
@@ -199,7 +199,7 @@ def _add(
 def refuse_offsets(
     context: RequestContext, request: AddOffsetsToTxnRequest, error: KafkaError
 ) -> AddOffsetsToTxnResponse:
-    return AddOffsetsToTxnResponse(error_code=known_error(context, error))
+    return AddOffsetsToTxnResponse(error_code=error_code_for_version(context, error))
 
 
 @handles(
@@ -231,7 +231,7 @@ def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest)
 def refuse_end(
     context: RequestContext, request: EndTxnRequest, error: KafkaError
 ) -> EndTxnResponse:
-    return EndTxnResponse(error_code=known_error(context, error))
+    return EndTxnResponse(error_code=error_code_for_version(context, error))
 
 
 @handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Right.WRITE_TRANSACTIONAL_ID])

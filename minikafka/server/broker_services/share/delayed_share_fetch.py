@@ -129,13 +129,13 @@ class DelayedShareFetch:
     def _resolve(self) -> None:
         """Look up the session's partitions that are new or that failed in the previous fetch."""
         session, unknown_count = self._session, 0
-        for place in list(session.candidates):
-            led = session.partitions[place]
+        for topic_partition in list(session.candidates):
+            led = session.partitions[topic_partition]
             if led is None or led.error is not None:
                 try:
-                    self._manager.resolve(session, place, self._params.caller)
+                    self._manager.resolve(session, topic_partition, self._params.caller)
                 except KafkaError as error:
-                    self._results[place] = error
+                    self._results[topic_partition] = error
                     unknown_count += error.code in UNRESOLVED
         if unknown_count > _MAX_UNKNOWN_PARTITIONS:
             self._manager.close_session(session)
@@ -155,8 +155,8 @@ class DelayedShareFetch:
 
     def _has_min_bytes(self, config: DeliveryConfig) -> bool:
         size_bytes, params = 0, self._params
-        for place in list(self._session.candidates):
-            region = self._read(place, config, size_bytes)
+        for topic_partition in list(self._session.candidates):
+            region = self._read(topic_partition, config, size_bytes)
             if region is not None:
                 region.release()
                 size_bytes += region.size
@@ -167,16 +167,16 @@ class DelayedShareFetch:
     def _acquire(self, config: DeliveryConfig) -> None:
         session, params = self._session, self._params
         demand, size_bytes = params.demand, 0
-        for place in () if params.exchange.closed else list(session.candidates):
-            region = self._read(place, config, size_bytes)
+        for topic_partition in () if params.exchange.closed else list(session.candidates):
+            region = self._read(topic_partition, config, size_bytes)
             if region is None:
                 continue
-            ranges = self._acquire_in(place, region, demand, config)
+            ranges = self._acquire_in(topic_partition, region, demand, config)
             if not ranges:
                 region.release()
                 continue
-            self._results[place] = AcquiredRecords(region, ranges)
-            session.move_to_end(place)
+            self._results[topic_partition] = AcquiredRecords(region, ranges)
+            session.move_to_end(topic_partition)
             size_bytes += region.size
             count = sum(last - first + 1 for first, last, _ in ranges)
             if count >= demand.max_records or size_bytes >= params.max_bytes:
@@ -184,11 +184,11 @@ class DelayedShareFetch:
             demand = demand._replace(max_records=demand.max_records - count)
 
     def _read(
-        self, place: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
+        self, topic_partition: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
     ) -> FileRegion | None:
         """Read batches starting at a partition's next available record, or return None."""
-        led: LedSharePartition | None = self._session.partitions.get(place)
-        if led is None or place in self._results:
+        led: LedSharePartition | None = self._session.partitions.get(topic_partition)
+        if led is None or topic_partition in self._results:
             return None
         replica, params = led.replica, self._params
         try:
@@ -198,7 +198,7 @@ class DelayedShareFetch:
             if offset is None:
                 return None
             if offset >= replica.high_watermark:
-                self._session.candidates.pop(place, None)
+                self._session.candidates.pop(topic_partition, None)
                 return None
             return replica.log.read(
                 offset,
@@ -212,14 +212,18 @@ class DelayedShareFetch:
                 min_bytes=params.min_bytes,
             ).region
         except (KafkaError, OSError) as error:
-            self._failed(place, led, error)
+            self._failed(topic_partition, led, error)
             return None
 
     def _acquire_in(
-        self, place: TopicIdPartition, region: FileRegion, demand: Demand, config: DeliveryConfig
+        self,
+        topic_partition: TopicIdPartition,
+        region: FileRegion,
+        demand: Demand,
+        config: DeliveryConfig,
     ) -> list[Acquired]:
         """Acquire records from `region` and shrink it to the batches that contain them."""
-        led: LedSharePartition = self._session.partitions[place]
+        led: LedSharePartition = self._session.partitions[topic_partition]
         assert led.state is not None, "the state must be loaded before records are acquired"
         now_ms = self._manager.parts.age_clock.now_ms()
         try:
@@ -227,7 +231,7 @@ class DelayedShareFetch:
             ranges = led.state.acquire(demand, batches, config, now_ms)
         except (KafkaError, OSError) as error:
             led.acquired(self._session, True, config)  # Some records may have been acquired.
-            self._failed(place, led, error)
+            self._failed(topic_partition, led, error)
             return []
         if ranges:
             batches.narrow_region(ranges[0][0], ranges[-1][1])
@@ -237,9 +241,9 @@ class DelayedShareFetch:
         return ranges
 
     def _failed(
-        self, place: TopicIdPartition, led: LedSharePartition, error: KafkaError | OSError
+        self, topic_partition: TopicIdPartition, led: LedSharePartition, error: KafkaError | OSError
     ) -> None:
         if isinstance(error, OSError):
             self._manager.parts.replicas.storage_failed(led.replica, error)
             error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
-        self._results[place] = error
+        self._results[topic_partition] = error

@@ -57,13 +57,13 @@ class GroupStates:
         self._persister = persister
         self._image = image
         self._scope = scope
-        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._initializing: set[str] = set()
 
     @property
     def is_busy(self) -> bool:
         """Whether a change to any group's share state is in progress."""
-        return bool(self._initializing) or any(turn.locked() for turn in self._turns.values())
+        return bool(self._initializing) or any(lock.locked() for lock in self._locks.values())
 
     def initialize_soon(self, group_id: str) -> None:
         """Start initializing the share partitions that the group is waiting for.
@@ -77,13 +77,13 @@ class GroupStates:
 
     async def _initialize(self, group_id: str) -> None:
         try:
-            async with self._turn(group_id):
+            async with self._lock(group_id):
                 awaited = await self._decide(
                     group_id,
                     lambda state, _: partition_states.awaited(state.require(ShareGroup, group_id)),
                 )
                 offsets = _by_key(group_id, awaited.start_offsets)
-                failures = await self._make_missing(awaited.state_epoch, offsets)
+                failures = await self._initialize_missing(awaited.state_epoch, offsets)
                 # Confirm all of a topic's partitions or none. Otherwise the remaining partitions
                 # would be treated as if they had been added to the topic later.
                 failed = {key.topic_id for key in failures}
@@ -117,7 +117,7 @@ class GroupStates:
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
         by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
-        async with self._turn(group_id):
+        async with self._lock(group_id):
             awaited = await self._decide(
                 group_id,
                 lambda state, decision: partition_states.announce_alteration(
@@ -131,8 +131,8 @@ class GroupStates:
                 for key, offset in _by_key(group_id, awaited.start_offsets).items()
                 if key.topic_id in start_offsets and key not in offsets
             }
-            _raise_first(await self._make_missing(awaited.state_epoch, others))
-            failures = await self._make(awaited.state_epoch, offsets)
+            _raise_first(await self._initialize_missing(awaited.state_epoch, others))
+            failures = await self._initialize_states(awaited.state_epoch, offsets)
             await self._confirm(group_id, [key for key in offsets if key not in failures])
         return failures
 
@@ -143,7 +143,7 @@ class GroupStates:
 
         Return an error or None for each topic that had state.
         """
-        async with self._turn(group_id):
+        async with self._lock(group_id):
             outcomes = await self._delete(group_id, topic_ids)
             if done := {topic_id for topic_id, error in outcomes.items() if error is None}:
                 await self._decide(
@@ -156,16 +156,18 @@ class GroupStates:
 
     async def delete_group(self, group_id: str) -> None:
         """Delete an empty group's share state and then the group, which is kept on failure."""
-        async with self._turn(group_id):
+        async with self._lock(group_id):
             _raise_first(await self._delete(group_id, None))
             await self._decide(
                 group_id, lambda state, decision: delete_group(state, group_id, decision)
             )
 
-    def _turn(self, group_id: str) -> asyncio.Lock:
-        return self._turns.setdefault(group_id, asyncio.Lock())
+    def _lock(self, group_id: str) -> asyncio.Lock:
+        return self._locks.setdefault(group_id, asyncio.Lock())
 
-    async def _make_missing(self, epoch: int, offsets: Mapping[SharePartitionKey, int]) -> Failures:
+    async def _initialize_missing(
+        self, epoch: int, offsets: Mapping[SharePartitionKey, int]
+    ) -> Failures:
         """Initialize only those share partitions that have no state yet.
 
         Existing state comes from an earlier attempt that was never confirmed, possibly with an
@@ -178,9 +180,11 @@ class GroupStates:
             for key, offset in offsets.items()
             if key not in failures and summaries[key].state_epoch <= 0
         }
-        return failures | await self._make(epoch, missing)
+        return failures | await self._initialize_states(epoch, missing)
 
-    async def _make(self, epoch: int, offsets: Mapping[SharePartitionKey, int]) -> Failures:
+    async def _initialize_states(
+        self, epoch: int, offsets: Mapping[SharePartitionKey, int]
+    ) -> Failures:
         initialize = self._persister.initialize
         calls = {key: partial(initialize, key, epoch, offset) for key, offset in offsets.items()}
         return _failures(await _results(calls))
@@ -200,7 +204,7 @@ class GroupStates:
     async def _delete(
         self, group_id: str, topic_ids: Collection[UUID] | None
     ) -> dict[UUID, KafkaError | None]:
-        going = await self._decide(
+        to_delete = await self._decide(
             group_id,
             lambda state, decision: partition_states.announce_deletion(
                 state, group_id, topic_ids, decision
@@ -209,14 +213,14 @@ class GroupStates:
         topics = self._image.topics_by_id
         keys = [
             SharePartitionKey(group_id, topic_id, index)
-            for topic_id in going
+            for topic_id in to_delete
             if topic_id in topics
             for index in topics[topic_id].partitions
         ]
         results = await _results({key: partial(self._persister.delete, key) for key in keys})
         errors = {key.topic_id: error for key, error in _failures(results).items()}
         # The share coordinator removes the state of deleted topics automatically.
-        return {each: errors.get(each) if each in topics else None for each in going}
+        return {each: errors.get(each) if each in topics else None for each in to_delete}
 
     async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
         """Run `operation` on the group coordinator and return its result once committed."""

@@ -39,8 +39,8 @@ logger = logging.getLogger("minikafka.share")
 
 OnWritten = Callable[[KafkaError | None], None]
 
-_LOCK_ENDED: Final = "share group %s: %s, %s: the acquisition lock of delivery %d expired"
-_GIVEN_UP: Final = (
+_LOCK_EXPIRED: Final = "share group %s: %s, %s: the acquisition lock of delivery %d expired"
+_ARCHIVED: Final = (
     "share group %s: %s, %s: archived after %d failed deliveries (share.delivery.count.limit)"
 )
 _SKIPS: Final = (
@@ -100,13 +100,13 @@ class LedSharePartition:
 
     # -- sessions ---------------------------------------------------------------------------------
 
-    def watch(self, session: ShareSession, place: TopicIdPartition) -> None:
+    def watch(self, session: ShareSession, topic_partition: TopicIdPartition) -> None:
         """Register a session that includes this partition.
 
         The state is verified again, because the group's offsets may have been altered since it was
         last used.
         """
-        self.watchers[session] = place
+        self.watchers[session] = topic_partition
         self._must_verify = self.state is not None
 
     def unwatch(self, session: ShareSession, *, release: bool) -> None:
@@ -206,7 +206,7 @@ class LedSharePartition:
         if (state := self.state) is not None:
             # The event loop may fire a timer up to a millisecond early.
             for each in state.expire_locks(self._config(), self._parts.age_clock.now_ms() + 1):
-                logger.info(_LOCK_ENDED, *self._names, *_described(each))
+                logger.info(_LOCK_EXPIRED, *self._names, *_described(each))
             if held := state.held():
                 self._watch_locks(min(each.delivery.lock_ends_ms for each in held))
             self._store_releases()
@@ -226,7 +226,7 @@ class LedSharePartition:
     def _proceed(self) -> None:
         """Send the next request to the share coordinator, or close the partition if unused."""
         while self.state is not None and self.state.given_up:
-            logger.warning(_GIVEN_UP, *self._names, *_described(self.state.given_up.pop(0)))
+            logger.warning(_ARCHIVED, *self._names, *_described(self.state.given_up.pop(0)))
         if self.is_busy or self.error is not None:
             return
         state, persister = self.state, self._parts.persister
@@ -275,15 +275,15 @@ class LedSharePartition:
                 logger.warning(text, *self._names, error_code(code).name)
             self._is_failing = True
             self._parts.loop.call_later(_RETRY_S, self._retry)
-            self._tell_unwritten(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+            self._complete_acknowledgements(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
-        was_held_up, self._is_failing = self._is_failing, False
+        was_failing, self._is_failing = self._is_failing, False
         if code:
             self._refused(error_code(code))
         else:
             self._verified_at = self._parts.loop.time()
             take(*arguments)
-        if was_held_up:
+        if was_failing:
             self._wake()
         self._retry()
 
@@ -349,7 +349,7 @@ class LedSharePartition:
         if state.written_start_offset == UNKNOWN:
             self._wake()
         state.written(update)
-        self._tell_unwritten(None, None if state.is_written else count)
+        self._complete_acknowledgements(None, None if state.is_written else count)
 
     def _refused(self, code: ErrorCode) -> None:
         if self.state is not None:
@@ -365,10 +365,12 @@ class LedSharePartition:
             )
             self.close(KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
 
-    def _tell_unwritten(self, error: KafkaError | None, count: int | None = None) -> None:
-        told = self._unwritten[:count]
+    def _complete_acknowledgements(
+        self, error: KafkaError | None, count: int | None = None
+    ) -> None:
+        callbacks = self._unwritten[:count]
         del self._unwritten[:count]
-        for done in told:
+        for done in callbacks:
             done(error)
 
     @property
@@ -385,8 +387,8 @@ class LedSharePartition:
             self._lock_timer = None
         self._wake()
         if self._unwritten:
-            told, self._unwritten = self._unwritten, []
-            for done in told:  # Deferred: the metadata may be only partly applied.
+            callbacks, self._unwritten = self._unwritten, []
+            for done in callbacks:  # Deferred: the metadata may be only partly applied.
                 self._parts.loop.call_soon(
                     done, error or KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 )

@@ -74,34 +74,36 @@ class SharePartitionManager:
         del self._by_connection[session.connection][session]
         if session.waiting is not None:
             session.waiting.give_up()
-        for place in list(session.partitions):
-            self.forget(session, place, release=release)
+        for topic_partition in list(session.partitions):
+            self.forget(session, topic_partition, release=release)
 
     def forget(
-        self, session: ShareSession, place: TopicIdPartition, *, release: bool = False
+        self, session: ShareSession, topic_partition: TopicIdPartition, *, release: bool = False
     ) -> None:
         """Remove a partition from a session."""
-        led = session.remove(place)
+        led = session.remove(topic_partition)
         if led is not None:
             led.unwatch(session, release=release)
 
-    def resolve(self, session: ShareSession, place: TopicIdPartition, caller: Caller) -> None:
+    def resolve(
+        self, session: ShareSession, topic_partition: TopicIdPartition, caller: Caller
+    ) -> None:
         """Attach the share partition to a session's partition entry and start loading its state.
 
         Raises UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION,
         NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
         """
-        replica = self._leader(place, caller)
-        key = SharePartitionKey(session.group_id, *place)
+        replica = self._leader(topic_partition, caller)
+        key = SharePartitionKey(session.group_id, *topic_partition)
         led = self.led.get(key) or LedSharePartition(key, replica, self.parts)
-        session.partitions[place] = led
-        led.watch(session, place)
+        session.partitions[topic_partition] = led
+        led.watch(session, topic_partition)
         led.prepare()
 
     def acknowledge(
         self,
         session: ShareSession,
-        place: TopicIdPartition,
+        topic_partition: TopicIdPartition,
         batches: Sequence[AcknowledgementBatch],
         caller: Caller,
         may_renew: bool,
@@ -112,9 +114,9 @@ class SharePartitionManager:
         `done` is called with None when they are stored, or with the error.
         """
         try:
-            self._leader(place, caller)
+            self._leader(topic_partition, caller)
             validate(batches, may_renew=may_renew)
-            led = self.led.get(SharePartitionKey(session.group_id, *place))
+            led = self.led.get(SharePartitionKey(session.group_id, *topic_partition))
             if led is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             if batches:
@@ -124,9 +126,9 @@ class SharePartitionManager:
         except KafkaError as error:
             done(error)
 
-    def _leader(self, place: TopicIdPartition, caller: Caller) -> Partition:
-        topic = self._image.topics_by_id.get(place[0])
+    def _leader(self, topic_partition: TopicIdPartition, caller: Caller) -> Partition:
+        topic = self._image.topics_by_id.get(topic_partition[0])
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
         caller.require(Right.READ_TOPIC, topic.name)
-        return self.parts.replicas.leader(topic.name, place[1])
+        return self.parts.replicas.leader(topic.name, topic_partition[1])

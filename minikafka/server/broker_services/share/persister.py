@@ -167,7 +167,7 @@ class Persister:
             result = STATE_APIS[call.api_key].failed(call.key.partition, error)
         if (
             result.error_code
-            and self._may_pass(call.key, result.error_code)
+            and self._is_retriable(call.key, result.error_code)
             and self._loop.time() < call.give_up_at
             and self._coordinators.is_open
         ):
@@ -176,7 +176,7 @@ class Persister:
         else:
             call.done(result)
 
-    def _may_pass(self, key: SharePartitionKey, code: int) -> bool:
+    def _is_retriable(self, key: SharePartitionKey, code: int) -> bool:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.
             topic = self._image.topics_by_id.get(key.topic_id)
             return topic is not None and key.partition in topic.partitions

@@ -47,7 +47,7 @@ _RETRIABLE = frozenset(
 )
 
 
-class _Question:
+class _Verification:
     """A pending verification of one transaction's partitions, with its callback."""
 
     __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
@@ -117,14 +117,14 @@ class AddPartitionsToTxnManager:
         if not adds and not self._is_verification_enabled():
             on_verified({})
             return
-        patience_ms = settings.add_partitions_to_txn_retry_backoff_max_ms if adds else 0
-        self._ask(
-            _Question(
+        retry_for_ms = settings.add_partitions_to_txn_retry_backoff_max_ms if adds else 0
+        self._send(
+            _Verification(
                 (transactional_id, producer_id, producer_epoch),
                 frozenset(partitions),
                 operation,
                 on_verified,
-                self._broker.loop.time() + patience_ms / 1000,
+                self._broker.loop.time() + retry_for_ms / 1000,
             )
         )
 
@@ -133,12 +133,12 @@ class AddPartitionsToTxnManager:
         key = "transaction.partition.verification.enable"
         return bool(self._settings.value(key, self._broker.image))
 
-    def _ask(self, question: _Question) -> None:
-        broker_id = self._coordinator(question.producer[0])
+    def _send(self, verification: _Verification) -> None:
+        broker_id = self._coordinator(verification.producer[0])
         if broker_id is None:
-            question.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            verification.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             return
-        self._requests.add(broker_id, question)
+        self._requests.add(broker_id, verification)
 
     def _coordinator(self, transactional_id: str) -> int | None:
         """Return the id of the broker that coordinates the transactional id, or None."""
@@ -148,38 +148,40 @@ class AddPartitionsToTxnManager:
         image = self._broker.image.partition(TRANSACTION_STATE_TOPIC, index)
         return None if image is None or image.leader < 0 else image.leader
 
-    def _take_response(self, broker_id: int, asked: list[_Question], response: Any) -> None:
-        whole = _error_of_all(response)
+    def _take_response(
+        self, broker_id: int, verifications: list[_Verification], response: Any
+    ) -> None:
+        whole = _top_level_error(response)
         if whole is not None:
             logger.info("could not verify transactions with broker %d: %s", broker_id, whole.name)
-            for question in asked:
-                question.fail(whole)
+            for verification in verifications:
+                verification.fail(whole)
             return
         results = {}
         if not isinstance(response, UnsupportedApi):  # Brokers before KIP-890 cannot verify.
             results = {each.transactional_id: each for each in response.results_by_transaction}
-        for question in asked:
-            result = results.get(_transactional_id(question))
+        for verification in verifications:
+            result = results.get(_transactional_id(verification))
             codes = {
                 (topic.name, partition.partition_index): partition.partition_error_code
                 for topic in ([] if result is None else result.topic_results)
                 for partition in topic.results_by_partition
             }
-            self._take_results(question, codes)
+            self._take_results(verification, codes)
 
-    def _take_results(self, question: _Question, codes: dict[TopicPartition, int]) -> None:
+    def _take_results(self, verification: _Verification, codes: dict[TopicPartition, int]) -> None:
         loop = self._broker.loop
         if (
             ErrorCode.CONCURRENT_TRANSACTIONS in codes.values()
-            and loop.time() < question.give_up_at
+            and loop.time() < verification.give_up_at
         ):
             backoff_s = self._settings.add_partitions_to_txn_retry_backoff_ms / 1000
-            loop.call_later(backoff_s, self._ask, question)
+            loop.call_later(backoff_s, self._send, verification)
         else:
-            question.answer(codes)
+            verification.answer(codes)
 
 
-def _error_of_all(response: Any) -> ErrorCode | None:
+def _top_level_error(response: Any) -> ErrorCode | None:
     if isinstance(response, UnsupportedApi):
         return None
     if isinstance(response, ChannelError):
@@ -189,24 +191,24 @@ def _error_of_all(response: Any) -> ErrorCode | None:
     return error_code(response.error_code) if response.error_code else None
 
 
-def _transactional_id(question: _Question) -> str:
-    return question.producer[0]
+def _transactional_id(verification: _Verification) -> str:
+    return verification.producer[0]
 
 
-def _add_partitions_to_txn(asked: list[_Question]) -> AddPartitionsToTxnRequest:
-    return AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in asked])
+def _add_partitions_to_txn(verifications: list[_Verification]) -> AddPartitionsToTxnRequest:
+    return AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in verifications])
 
 
-def _transaction(question: _Question) -> AddPartitionsToTxnTransaction:
-    transactional_id, producer_id, producer_epoch = question.producer
+def _transaction(verification: _Verification) -> AddPartitionsToTxnTransaction:
+    transactional_id, producer_id, producer_epoch = verification.producer
     topics: dict[str, list[int]] = {}
-    for topic, index in sorted(question.partitions):
+    for topic, index in sorted(verification.partitions):
         topics.setdefault(topic, []).append(index)
     return AddPartitionsToTxnTransaction(
         transactional_id=transactional_id,
         producer_id=producer_id,
         producer_epoch=producer_epoch,
-        verify_only=question.operation is not TransactionSupportedOperation.ADD_PARTITION,
+        verify_only=verification.operation is not TransactionSupportedOperation.ADD_PARTITION,
         topics=[
             AddPartitionsToTxnTopic(name=topic, partitions=indexes)
             for topic, indexes in topics.items()

@@ -42,10 +42,10 @@ class _PendingMarkers:
 
     __slots__ = ("coordinator_epoch", "missing", "order")
 
-    def __init__(self, order: MarkersToWrite, coordinator_epoch: int) -> None:
-        self.order = order
+    def __init__(self, markers_to_write: MarkersToWrite, coordinator_epoch: int) -> None:
+        self.markers_to_write = markers_to_write
         self.coordinator_epoch = coordinator_epoch
-        self.missing = set(order.partitions)
+        self.missing = set(markers_to_write.partitions)
 
 
 class _LeadersMarkers(NamedTuple):
@@ -75,14 +75,14 @@ class TransactionMarkerChannelManager:
 
     # -- from the shards --------------------------------------------------------------------------
 
-    def answer(self, order: MarkersToWrite) -> None:
+    def answer(self, markers_to_write: MarkersToWrite) -> None:
         """Start writing a transaction's markers, unless they are already being written."""
-        epoch = self._coordinators.coordinator_epoch(order.transactional_id)
-        known = self._pending.get(order)
+        epoch = self._coordinators.coordinator_epoch(markers_to_write.transactional_id)
+        known = self._pending.get(markers_to_write)
         if epoch is None or (known is not None and known.coordinator_epoch == epoch):
             return
-        pending = self._pending[order] = _PendingMarkers(order, epoch)
-        self._send(pending, order.partitions)
+        pending = self._pending[markers_to_write] = _PendingMarkers(markers_to_write, epoch)
+        self._send(pending, markers_to_write.partitions)
 
     def fail(self, error: KafkaError) -> None:
         """Log that the decision is not committed yet. The shard will emit the markers again."""
@@ -97,33 +97,33 @@ class TransactionMarkerChannelManager:
 
         If the coordinator has moved, the markers are dropped and the new coordinator sends them.
         """
-        transactional_id = pending.order.transactional_id
+        transactional_id = pending.markers_to_write.transactional_id
         epoch = self._coordinators.coordinator_epoch(transactional_id)
         if epoch == pending.coordinator_epoch:
-            return self._pending.get(pending.order) is pending
+            return self._pending.get(pending.markers_to_write) is pending
         self._drop(pending)
         return False
 
     def _drop(self, pending: _PendingMarkers) -> None:
-        if self._pending.get(pending.order) is pending:
-            del self._pending[pending.order]
+        if self._pending.get(pending.markers_to_write) is pending:
+            del self._pending[pending.markers_to_write]
 
     def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
         """Queue the markers for `partitions` for their leaders."""
         if not self._is_due(pending):
             return
         by_leader: dict[int, list[TopicPartition]] = {}
-        homeless = []
+        leaderless = []
         for partition in sorted(partitions):
             image = self._broker.image.partition(*partition)
             if image is None:  # The topic was deleted.
                 pending.missing.discard(partition)
             elif image.leader < 0:
-                homeless.append(partition)
+                leaderless.append(partition)
             else:
                 by_leader.setdefault(image.leader, []).append(partition)
-        if homeless:
-            self._retry_later(pending, homeless)
+        if leaderless:
+            self._retry_later(pending, leaderless)
         for broker_id, led in by_leader.items():
             self._requests.add(broker_id, _LeadersMarkers(pending, led))
         if not by_leader:
@@ -152,7 +152,7 @@ class TransactionMarkerChannelManager:
             for partition in topic.partitions
         }
         for pending, partitions in sent:
-            producer_id = pending.order.producer_id
+            producer_id = pending.markers_to_write.producer_id
             self._take_results(
                 pending, {each: codes.get((producer_id, *each), -1) for each in partitions}
             )
@@ -166,7 +166,7 @@ class TransactionMarkerChannelManager:
                 # A newer coordinator or an operator has taken over this transaction.
                 logger.warning(
                     "transaction %s: the leader of %s-%d rejected the marker: %s",
-                    pending.order.transactional_id,
+                    pending.markers_to_write.transactional_id,
                     *partition,
                     error_code(code).name,
                 )
@@ -183,10 +183,10 @@ class TransactionMarkerChannelManager:
     def _complete_if_written(self, pending: _PendingMarkers) -> None:
         if not pending.missing and self._is_due(pending):
             self._coordinators.write(
-                pending.order.transactional_id,
+                pending.markers_to_write.transactional_id,
                 (waiter := _Completion(self, pending)),
                 lambda shard, decision, now: shard.markers_written(
-                    pending.order, waiter, decision, now
+                    pending.markers_to_write, waiter, decision, now
                 ),
             )
 
@@ -198,7 +198,7 @@ class TransactionMarkerChannelManager:
         """Schedule a retry after the coordinator failed to record a transaction's completion."""
         logger.info(
             "could not mark transaction %s as complete, retrying: %s",
-            pending.order.transactional_id,
+            pending.markers_to_write.transactional_id,
             error,
         )
         self._retry_later(pending, [])
@@ -221,7 +221,7 @@ class _Completion:
 
 
 def _producer_id(markers: _LeadersMarkers) -> int:
-    return markers.pending.order.producer_id
+    return markers.pending.markers_to_write.producer_id
 
 
 def _write_txn_markers(sent: list[_LeadersMarkers]) -> WriteTxnMarkersRequest:
@@ -229,18 +229,18 @@ def _write_txn_markers(sent: list[_LeadersMarkers]) -> WriteTxnMarkersRequest:
 
 
 def _marker(pending: _PendingMarkers, partitions: list[TopicPartition]) -> WritableTxnMarker:
-    order = pending.order
+    markers_to_write = pending.markers_to_write
     topics: dict[str, list[int]] = {}
     for topic, index in partitions:
         topics.setdefault(topic, []).append(index)
     return WritableTxnMarker(
-        producer_id=order.producer_id,
-        producer_epoch=order.producer_epoch,
-        transaction_result=order.is_commit,
+        producer_id=markers_to_write.producer_id,
+        producer_epoch=markers_to_write.producer_epoch,
+        transaction_result=markers_to_write.is_commit,
         topics=[
             WritableTxnMarkerTopic(name=topic, partition_indexes=indexes)
             for topic, indexes in topics.items()
         ],
         coordinator_epoch=pending.coordinator_epoch,
-        transaction_version=order.client_version,
+        transaction_version=markers_to_write.client_version,
     )

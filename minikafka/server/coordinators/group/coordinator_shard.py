@@ -73,7 +73,7 @@ class GroupCoordinatorShard:
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
         """Undo the in-memory changes of a decision whose records could not be appended."""
-        refusals.take_back(self.state, decision, now)
+        refusals.roll_back(self.state, decision, now)
 
     def on_loaded(self, now: CurrentTime) -> None:
         """Start the session timers of all members after the shard has been loaded."""

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _UNRECORDED_GENERATION = 0
 
 
-def take_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
+def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
     """Roll back a rejected decision.
 
     Requests that were waiting on a discarded group are added to the decision's answers, all of
@@ -41,7 +41,7 @@ def take_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
         elif isinstance(key, GroupMetadataKey) and key.group in state.groups:
             group = state.groups[key.group]
             if record.value is None:
-                _call_again(state, group, now)
+                _restore_classic_group(state, group, now)
             elif _is_first(record.value):
                 _forget(state, group, decision)
 
@@ -64,7 +64,7 @@ def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None
         decision.answer(waiter, None)
 
 
-def _call_again(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
+def _restore_classic_group(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
     """Restore a classic group whose deletion or upgrade was rejected.
 
     Its pending requests are dropped, because the rejected decision already answers them.

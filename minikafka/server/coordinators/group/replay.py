@@ -24,7 +24,7 @@ def replay(state: GroupsState, record: CoordinatorRecord, wall_ms: int) -> None:
     key, value = record.key, record.value
     if isinstance(key, (OffsetCommitKey, LegacyOffsetCommitKey)):
         if state.pending_offsets:
-            _overtake_pending(state, key, is_deletion=value is None)
+            _supersede_pending(state, key, is_deletion=value is None)
         if value is None:
             _forget_offset(state, key)
         else:
@@ -58,12 +58,12 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
         state.forget_modern_group(key.group_id)
 
 
-def _overtake_pending(
+def _supersede_pending(
     state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey, *, is_deletion: bool
 ) -> None:
     """Supersede or discard the partition's offsets in open transactions, which are older."""
-    overtake = state.pending_offsets.remove if is_deletion else state.pending_offsets.overtake
-    overtake(key.group, (key.topic, key.partition))
+    supersede = state.pending_offsets.remove if is_deletion else state.pending_offsets.supersede
+    supersede(key.group, (key.topic, key.partition))
 
 
 def replay_in_transaction(state: GroupsState, producer_id: int, record: CoordinatorRecord) -> None:

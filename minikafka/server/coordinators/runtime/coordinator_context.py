@@ -19,7 +19,7 @@ from minikafka.records.batch import read_header
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.slices import Steps
-from minikafka.server.coordinators.decision import TOMBSTONES_AT_ONCE, CurrentTime, Decision
+from minikafka.server.coordinators.decision import MAX_TOMBSTONES_PER_STEP, CurrentTime, Decision
 from minikafka.server.coordinators.runtime.coordinator_loader import CoordinatorLoader
 from minikafka.server.coordinators.runtime.interfaces import CoordinatorShard
 from minikafka.server.coordinators.runtime.partition_writer import build_batches
@@ -215,7 +215,7 @@ class CoordinatorContext(Generic[ShardT]):
             self._shard.on_topics_deleted(self._deleted_topics, decision)
             if not self._apply(decision, self.now()):
                 return
-            if len(decision.records) < TOMBSTONES_AT_ONCE:
+            if len(decision.records) < MAX_TOMBSTONES_PER_STEP:
                 self._deleted_topics.clear()
             yield
 
@@ -264,8 +264,8 @@ class CoordinatorContext(Generic[ShardT]):
             for records, batch in batches:
                 appended = append(self.replica, batch, read_header(batch), now.wall_ms)
                 if not self._config.is_compacted:
-                    placed = enumerate(records, appended.base_offset)
-                    records = [record._replace(offset=offset) for offset, record in placed]
+                    numbered = enumerate(records, appended.base_offset)
+                    records = [record._replace(offset=offset) for offset, record in numbered]
                 for record in records:
                     if producer is None:
                         self._shard.replay(record, now.wall_ms)

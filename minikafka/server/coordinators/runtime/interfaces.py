@@ -73,7 +73,7 @@ class CoordinatorShard(Protocol):
         ...
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Add tombstones for the data of deleted topics. See `TOMBSTONES_AT_ONCE`."""
+        """Add tombstones for the data of deleted topics. See `MAX_TOMBSTONES_PER_STEP`."""
         ...
 
 

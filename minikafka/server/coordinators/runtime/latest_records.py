@@ -40,7 +40,7 @@ class UnopenedBatch(NamedTuple):
 Entry = Record | PendingRecord | UnopenedBatch
 """A record or batch to replay. The first field of each type is its offset in the log."""
 
-_place = itemgetter(0)
+_offset_of = itemgetter(0)
 
 
 class LatestRecords:
@@ -125,7 +125,7 @@ class LatestRecords:
         for producer_id, records in self._open_transactions.items():
             entries += [PendingRecord(each.offset, producer_id, each) for each in records]
         self._open_transactions = {}
-        return sorted(entries, key=_place, reverse=True)
+        return sorted(entries, key=_offset_of, reverse=True)
 
 
 def _widths(batch: bytes, records: Sequence[Record]) -> list[tuple[int, int]]:

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 ProducerOfTransaction = tuple[str, int, int]
 """A transactional id, a producer id and a producer epoch."""
 
-_UNENDED = (
+_UNFINISHED = (
     TransactionState.ONGOING,
     TransactionState.PREPARE_COMMIT,
     TransactionState.PREPARE_ABORT,
@@ -76,7 +76,7 @@ class TransactionCoordinatorShard:
             return
         assert isinstance(value, TransactionLogValue)
         transaction = state.transactions[transactional_id] = from_record(value)
-        if transaction.state in _UNENDED:
+        if transaction.state in _UNFINISHED:
             self._unended[transactional_id] = None
         else:
             self._unended.pop(transactional_id, None)
@@ -113,8 +113,8 @@ class TransactionCoordinatorShard:
         for transactional_id in self._unended:
             transaction = state.transactions[transactional_id]
             if transaction.is_ending:
-                order = ending.markers_of(transactional_id, transaction)
-                decision.answer(state.rules.markers, order)
+                markers_to_write = ending.markers_of(transactional_id, transaction)
+                decision.answer(state.rules.markers, markers_to_write)
         ending.abort_timed_out(state, self._unended, decision, now)
 
     def expirable(self) -> list[str]:

@@ -60,7 +60,7 @@ def end_transaction(
         )
     response = EndTxnResponse()
     if client_version >= 2:
-        response.producer_id, response.producer_epoch = _following_producer(transaction)
+        response.producer_id, response.producer_epoch = _next_producer(transaction)
     decision.answer(waiter, response)
 
 
@@ -92,7 +92,7 @@ def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
     )
     is_repeated = is_former_producer or transaction.producer_epoch == request.producer_epoch + 1
     producer = request.producer_id, request.producer_epoch
-    if transaction.is_ending and producer == _following_producer(transaction):
+    if transaction.is_ending and producer == _next_producer(transaction):
         # This request ends the next transaction, but the current one's markers are not written yet.
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
     if transaction.producer_id != request.producer_id and not is_former_producer:
@@ -133,10 +133,10 @@ def abort_and_fence(
 
 
 def abort_timed_out(
-    state: TransactionsState, unended: Iterable[str], decision: Decision, now: CurrentTime
+    state: TransactionsState, unfinished: Iterable[str], decision: Decision, now: CurrentTime
 ) -> None:
     """Abort every ongoing transaction that has exceeded its timeout."""
-    for transactional_id in unended:
+    for transactional_id in unfinished:
         transaction = state.transactions[transactional_id]
         if (
             transaction.state == TransactionState.ONGOING
@@ -213,7 +213,7 @@ def markers_written(
         or markers_of(markers.transactional_id, transaction) != markers
     ):
         return
-    producer_id, epoch = _following_producer(transaction)
+    producer_id, epoch = _next_producer(transaction)
     complete = transaction._replace(
         producer_id=producer_id,
         producer_epoch=epoch,
@@ -224,7 +224,7 @@ def markers_written(
     state.write(decision, markers.transactional_id, complete, now)
 
 
-def _following_producer(transaction: Transaction) -> tuple[int, int]:
+def _next_producer(transaction: Transaction) -> tuple[int, int]:
     """Return the producer id and epoch that the next transaction will use."""
     if transaction.next_producer_id != NO_PRODUCER_ID:
         return transaction.next_producer_id, 0

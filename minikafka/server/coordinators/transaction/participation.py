@@ -23,7 +23,7 @@ def add_partitions(
 
     Raises INVALID_PRODUCER_ID_MAPPING, CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
-    transaction = _of_producer(state, transactional_id, producer_id, producer_epoch)
+    transaction = _require_transaction(state, transactional_id, producer_id, producer_epoch)
     is_ongoing = transaction.state == TransactionState.ONGOING
     if is_ongoing and partitions <= transaction.partitions:
         return
@@ -48,11 +48,11 @@ def verify_partitions(
 
     Raises INVALID_PRODUCER_ID_MAPPING, CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
-    transaction = _of_producer(state, transactional_id, producer_id, producer_epoch)
+    transaction = _require_transaction(state, transactional_id, producer_id, producer_epoch)
     return partitions - transaction.partitions
 
 
-def _of_producer(
+def _require_transaction(
     state: TransactionsState, transactional_id: str, producer_id: int, producer_epoch: int
 ) -> Transaction:
     """Return the transaction after checking that this producer owns it and it is not ending."""

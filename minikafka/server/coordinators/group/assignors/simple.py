@@ -25,9 +25,9 @@ def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int
     wanted = {each.member_id: frozenset(topics.keys() & set(each.topic_ids)) for each in members}
     readers = [member for member in members if wanted[member.member_id]]
     topic_ids = sorted(frozenset().union(*wanted.values()))
-    are_alike = len({wanted[member.member_id] for member in readers}) == 1
+    is_homogeneous = len({wanted[member.member_id] for member in readers}) == 1
     owned: dict[str, list[Partition]] = {member.member_id: [] for member in members}
-    for pooled in [topic_ids] if are_alike else [[topic_id] for topic_id in topic_ids]:
+    for pooled in [topic_ids] if is_homogeneous else [[topic_id] for topic_id in topic_ids]:
         sharing = [member for member in readers if pooled[0] in wanted[member.member_id]]
         sharing.sort(key=lambda member: len(owned[member.member_id]))
         partitions = [(topic_id, index) for topic_id in pooled for index in topics[topic_id]]

@@ -47,8 +47,8 @@ def _assign_active(before: Threads, after: Threads, tasks: Sequence[Task]) -> No
     free = dict.fromkeys(tasks)
     quota, odd_count = divmod(len(tasks), len(after))
     owners = [(after[member_id].active, each.active) for member_id, each in before.items()]
-    heirs = [(after[member_id].active, each.standby) for member_id, each in before.items()]
-    for active, candidates in (*owners, *heirs):
+    standby_owners = [(after[member_id].active, each.standby) for member_id, each in before.items()]
+    for active, candidates in (*owners, *standby_owners):
         for task in sorted(candidates):
             if task in free and len(active) < quota + bool(odd_count):
                 odd_count -= len(active) == quota
@@ -70,8 +70,13 @@ def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wan
     for member_id, member in after.items():
         for task in (*before[member_id].standby, *before[member_id].active):
             holders = processes.get(task)
-            has_room = len(member.active) + len(member.standby) < quota
-            if has_room and holders and len(holders) <= count and member.process_id not in holders:
+            has_capacity = len(member.active) + len(member.standby) < quota
+            if (
+                has_capacity
+                and holders
+                and len(holders) <= count
+                and member.process_id not in holders
+            ):
                 member.standby.append(task)
                 holders.append(member.process_id)
     least_loaded = LeastLoaded(_loads(after))
@@ -95,9 +100,9 @@ def _loads(members: Threads) -> Iterable[tuple[str, int]]:
     loads = {key: len(each.active) + len(each.standby) for key, each in members.items()}
     sizes = Counter(each.process_id for each in members.values())
     named: Counter[str] = Counter()
-    turns = {}
+    ranks = {}
     for member_id in sorted(loads, key=loads.__getitem__, reverse=True):
         process_id = members[member_id].process_id
-        turns[member_id] = named[process_id] / sizes[process_id]
+        ranks[member_id] = named[process_id] / sizes[process_id]
         named[process_id] += 1
-    return sorted(loads.items(), key=lambda item: turns[item[0]])
+    return sorted(loads.items(), key=lambda item: ranks[item[0]])

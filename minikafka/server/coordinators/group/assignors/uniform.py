@@ -31,9 +31,9 @@ def assign(subscribers: Sequence[Subscriber], topics: Topics) -> Assignment:
     if not members or not any(wanted):
         return {member.member_id: {} for member in members}
     if len(set(wanted)) == 1:
-        owned = _assign_alike(members, topics, wanted[0])
+        owned = _assign_homogeneous(members, topics, wanted[0])
     else:
-        owned = _Unlike(members, topics, wanted).assign()
+        owned = _HeterogeneousAssignor(members, topics, wanted).assign()
     return {
         member.member_id: _by_topic(partitions)
         for member, partitions in zip(members, owned, strict=True)
@@ -47,7 +47,7 @@ def _by_topic(partitions: list[Partition]) -> dict[UUID, list[int]]:
     return found
 
 
-def _present(member: Subscriber, topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partition]:
+def _retainable(member: Subscriber, topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partition]:
     """Yield the member's previous partitions that it may still keep, in ascending order."""
     for topic_id in sorted(member.assigned.keys() & wanted):
         for index in sorted(member.assigned[topic_id]):
@@ -64,7 +64,7 @@ def _all_partitions(topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partiti
 # -- identical subscriptions ----------------------------------------------------------------------
 
 
-def _assign_alike(
+def _assign_homogeneous(
     members: Sequence[Subscriber], topics: Topics, wanted: frozenset[UUID]
 ) -> list[list[Partition]]:
     """Assign partitions to members that all subscribe to the same topics.
@@ -77,7 +77,7 @@ def _assign_alike(
     owned: list[list[Partition]] = []
     for member in members:
         kept: list[Partition] = []
-        for partition in _present(member, topics, wanted):
+        for partition in _retainable(member, topics, wanted):
             if partition not in free:
                 continue  # An earlier member has already kept it.
             if len(kept) == quota:
@@ -127,7 +127,7 @@ def _fill_by_rack(
 # -- different subscriptions ----------------------------------------------------------------------
 
 
-class _Unlike:
+class _HeterogeneousAssignor:
     """Assigns partitions to members with different subscriptions, tracking members by index."""
 
     def __init__(
@@ -141,7 +141,7 @@ class _Unlike:
         for number, (member, topic_ids) in enumerate(zip(members, wanted, strict=True)):
             for topic_id in topic_ids:
                 self._subscribers.setdefault(topic_id, []).append(number)
-            for partition in _present(member, topics, topic_ids):
+            for partition in _retainable(member, topics, topic_ids):
                 if partition not in self._taken:
                     self._taken.add(partition)
                     self._give(number, *partition)
@@ -151,8 +151,8 @@ class _Unlike:
         # Topics with few subscribers come first, because they leave the least choice.
         topic_ids = sorted(self._subscribers, key=lambda each: (len(self._subscribers[each]), each))
         for topic_id in topic_ids:
-            self._hand_out(topic_id)
-        while any(self._level(topic_id) for topic_id in topic_ids):
+            self._assign_free_partitions(topic_id)
+        while any(self._balance_topic(topic_id) for topic_id in topic_ids):
             pass
         return [
             [(topic_id, index) for topic_id, found in owned.items() for index in found]
@@ -163,7 +163,7 @@ class _Unlike:
         self._owned[number].setdefault(topic_id, []).append(index)
         self._loads[number] += 1
 
-    def _hand_out(self, topic_id: UUID) -> None:
+    def _assign_free_partitions(self, topic_id: UUID) -> None:
         """Give each unassigned partition of a topic to its least loaded subscriber."""
         loads = [(self._loads[number], number) for number in self._subscribers[topic_id]]
         heapify(loads)
@@ -173,7 +173,7 @@ class _Unlike:
                 self._give(number, topic_id, index)
                 heapreplace(loads, (load + 1, number))
 
-    def _level(self, topic_id: UUID) -> bool:
+    def _balance_topic(self, topic_id: UUID) -> bool:
         """Move a topic's partitions from the most to the least loaded subscribers.
 
         Return whether any partition moved. The loop terminates because each move reduces the sum of

@@ -205,8 +205,8 @@ class ClassicGroup:
 
     def candidate_protocols(self) -> set[str]:
         """Return the protocols that every member supports."""
-        everybody = len(self.members)
-        return {name for name, supporters in self._supporters.items() if supporters == everybody}
+        member_count = len(self.members)
+        return {name for name, supporters in self._supporters.items() if supporters == member_count}
 
     def supports_protocols(self, protocol_type: str, names: Iterable[str]) -> bool:
         """Return whether a member with this protocol type and these protocols can join."""

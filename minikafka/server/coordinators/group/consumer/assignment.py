@@ -28,9 +28,9 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
     """Return the assignor that most members prefer, or the first offered one if none has a vote."""
     votes = dict.fromkeys(offered, 0)
     for member in group.members.values():
-        wish = member.metadata.server_assignor
-        if wish in votes:
-            votes[wish] += 1
+        preferred = member.metadata.server_assignor
+        if preferred in votes:
+            votes[preferred] += 1
     return max(votes, key=votes.__getitem__)
 
 

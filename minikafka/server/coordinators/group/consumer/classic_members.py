@@ -57,7 +57,7 @@ def join(
 
     Raises INCONSISTENT_GROUP_PROTOCOL or GROUP_MAX_SIZE_REACHED.
     """
-    membership.require_room(state, group, request.member_id, request.group_instance_id)
+    membership.require_capacity(state, group, request.member_id, request.group_instance_id)
     subscription = _subscription(group, request)
     if not request.member_id and request.group_instance_id is None:
         request.member_id = state.new_uuid()

@@ -84,7 +84,7 @@ def heartbeat(
     )
     if (
         before is None
-        or _is_full(request)
+        or _is_full_request(request)
         or not member.assignment.has_same_partitions(before.assignment)
     ):
         response.assignment = _assignment(member)
@@ -100,7 +100,7 @@ def _draft(
     """
     if request.member_epoch or request.group_id in state.modern_groups:
         group = state.require(ConsumerGroup, request.group_id)
-        membership.require_room(state, group, request.member_id, request.instance_id)
+        membership.require_capacity(state, group, request.member_id, request.instance_id)
         return GroupDraft(group, decision)
     classic = state.groups.get(request.group_id)
     if classic is not None:
@@ -124,7 +124,7 @@ def _known_member(
     owner = None if instance_id is None else group.static_member(instance_id)
     if owner is None or owner.member_id == member_id:
         return group.members.get(member_id)
-    if not owner.is_away and not owner.is_classic:
+    if not owner.has_left_temporarily and not owner.is_classic:
         raise KafkaError(
             ErrorCode.UNRELEASED_INSTANCE_ID,
             f"Static member {member_id} with instance id {instance_id} cannot join the group "
@@ -138,7 +138,7 @@ def _metadata(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember | None
 ) -> ConsumerGroupMemberMetadataValue:
     """Return the member's updated metadata. Null request fields keep their previous values."""
-    if before is not None and _says_nothing(request, client, before):
+    if before is not None and _is_metadata_unchanged(request, client, before):
         return before.metadata
     known = (
         ConsumerGroupMemberMetadataValue(
@@ -164,7 +164,7 @@ def _metadata(
     )
 
 
-def _says_nothing(
+def _is_metadata_unchanged(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember
 ) -> bool:
     """Return whether the heartbeat leaves all of the member's metadata unchanged."""
@@ -181,13 +181,13 @@ def _says_nothing(
     )
 
 
-def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
+def _is_full_request(request: ConsumerGroupHeartbeatRequest) -> bool:
     """Return whether the heartbeat has all fields, so the response must include the assignment."""
     subscribes = (
         request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     )
-    says_all = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
-    return request.member_epoch == 0 or (subscribes and says_all)
+    has_all_fields = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
+    return request.member_epoch == 0 or (subscribes and has_all_fields)
 
 
 def _assignment(member: ConsumerMember) -> Assignment:
@@ -213,7 +213,7 @@ def _leave(
         away = CurrentAssignment(
             LEAVE_GROUP_STATIC_EPOCH,
             member.assignment.epoch,
-            partitions=member.assignment.held_since_start(),
+            partitions=member.assignment.partitions_at_epoch_zero(),
         )
         set_assignment(state, GroupDraft(group, decision), member, away, now)
     else:

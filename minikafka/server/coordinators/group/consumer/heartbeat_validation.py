@@ -31,8 +31,8 @@ def check_request(
 ) -> None:
     """Raise INVALID_REQUEST or UNSUPPORTED_ASSIGNOR if the heartbeat is invalid."""
     epoch = request.member_epoch
-    names_itself = version >= _OWN_MEMBER_ID_SINCE or epoch != JOIN_EPOCH
-    check_names(request.group_id, request.member_id if names_itself else None, request.rack_id)
+    has_member_id = version >= _OWN_MEMBER_ID_SINCE or epoch != JOIN_EPOCH
+    check_names(request.group_id, request.member_id if has_member_id else None, request.rack_id)
     require(request.instance_id != "", "InstanceId can't be empty.")
     require(epoch >= LEAVE_GROUP_STATIC_EPOCH, "MemberEpoch is invalid.")
     if epoch == LEAVE_GROUP_STATIC_EPOCH:

@@ -34,6 +34,6 @@ class ConsumerMember(ModernMember):
         return None if classic is None else classic.session_timeout_ms
 
     @property
-    def is_away(self) -> bool:
+    def has_left_temporarily(self) -> bool:
         """Whether this is a static member that has left temporarily."""
         return self.assignment.epoch == LEAVE_GROUP_STATIC_EPOCH

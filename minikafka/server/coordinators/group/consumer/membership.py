@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
 
-def require_room(
+def require_capacity(
     state: GroupsState, group: ConsumerGroup, member_id: str, instance_id: str | None
 ) -> None:
     """Raise GROUP_MAX_SIZE_REACHED if a new member would exceed `group.consumer.max.size`.
@@ -33,7 +33,7 @@ def require_room(
     rejects it (KAFKA-20601).
     """
     if instance_id not in group.static_members:
-        membership.require_room(state, group, member_id)
+        membership.require_capacity(state, group, member_id)
 
 
 def update_member(
@@ -92,7 +92,7 @@ def replace_static_member(
     draft.set_metadata(member_id, old.metadata)
     draft.set_target(member_id, target)
     draft.set_assignment(
-        member_id, CurrentAssignment(epoch=0, partitions=old.assignment.held_since_start())
+        member_id, CurrentAssignment(epoch=0, partitions=old.assignment.partitions_at_epoch_zero())
     )
 
 

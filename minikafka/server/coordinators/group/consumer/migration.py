@@ -63,11 +63,11 @@ def upgrade(
         _require_upgradable(state, group)
     draft = GroupDraft(ConsumerGroup(group.group_id), decision)
     decision.records.append(records.group_tombstone(group.group_id))
-    _send_away(group, decision)
+    _fail_pending_requests(group, decision)
     if group.members:
         epoch = max(group.generation, FIRST_EPOCH)
         for member in group.members.values():
-            _take_over(state, draft, group, member)
+            _convert_member(state, draft, group, member)
         draft.set_epoch(epoch, 0)
         # A timestamp of 0 bypasses the assignment interval, so the new member is assigned now.
         draft.set_target_epoch(epoch, 0)
@@ -91,7 +91,7 @@ def _require_upgradable(state: GroupsState, group: ClassicGroup) -> None:
         )
 
 
-def _send_away(group: ClassicGroup, decision: Decision) -> None:
+def _fail_pending_requests(group: ClassicGroup, decision: Decision) -> None:
     for member in group.members.values():
         join_waiter = group.take_join(member)
         sync_waiter, member.sync_waiter = member.sync_waiter, None
@@ -106,7 +106,7 @@ def _send_away(group: ClassicGroup, decision: Decision) -> None:
             decision.answer(sync_waiter, KafkaError(ErrorCode.REBALANCE_IN_PROGRESS))
 
 
-def _take_over(
+def _convert_member(
     state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
 ) -> None:
     """Add a classic member to the draft, with its partitions as current and target assignment."""

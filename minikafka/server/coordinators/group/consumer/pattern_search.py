@@ -42,8 +42,8 @@ class PatternSearch:
     def advance(self) -> bool:
         """Run one step of the search and return whether `found` is now complete."""
         effort = 0
-        for looked_at in self._pieces:
-            effort += looked_at
+        for instruction_count in self._pieces:
+            effort += instruction_count
             if effort >= _PIECE_INSTRUCTIONS:
                 return False
         return True

@@ -39,9 +39,9 @@ def search_if_due(
         return
     last = state.searches.get(group.group_id)
     if pattern in group.patterns and last is not None:
-        has_rested = now.wall_ms - last.wall_ms >= REFRESH_INTERVAL_MS
+        has_interval_elapsed = now.wall_ms - last.wall_ms >= REFRESH_INTERVAL_MS
         has_same_topics = last.names_version == state.topics.names_version
-        if not has_rested or (
+        if not has_interval_elapsed or (
             has_same_topics and last.caller.acl_generation is caller.acl_generation
         ):
             return

@@ -53,7 +53,7 @@ class CurrentAssignment(NamedTuple):
     partitions: Partitions = _NO_PARTITIONS
     revoking: Partitions = _NO_PARTITIONS
 
-    def held_since_start(self) -> Partitions:
+    def partitions_at_epoch_zero(self) -> Partitions:
         """Return the partitions with assignment epoch 0, for a static member (KIP-1251)."""
         return {source: dict.fromkeys(held, 0) for source, held in self.partitions.items()}
 

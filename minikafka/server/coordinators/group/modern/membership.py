@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 
-def require_room(state: GroupsState, group: ModernGroup[Any], member_id: str) -> None:
+def require_capacity(state: GroupsState, group: ModernGroup[Any], member_id: str) -> None:
     """Raise GROUP_MAX_SIZE_REACHED if the member is new and the group is full."""
     if member_id in group.members:
         return

@@ -40,8 +40,10 @@ def overdue_members(
     """
     overdue: dict[str, None] = {}
     for member_id, member in group.members.items():
-        owes_step = member.is_classic or member.assignment.state is MemberState.UNREVOKED_PARTITIONS
-        for kind, counts in ((SESSION, True), (REBALANCE, owes_step)):
+        must_rebalance = (
+            member.is_classic or member.assignment.state is MemberState.UNREVOKED_PARTITIONS
+        )
+        for kind, counts in ((SESSION, True), (REBALANCE, must_rebalance)):
             key = (kind, group.group_id, member_id)
             if (key == expired or state.timer.take(key, now_ms)) and counts:
                 overdue[member_id] = None

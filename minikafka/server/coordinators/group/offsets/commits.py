@@ -25,7 +25,7 @@ from minikafka.protocol.messages.offset_delete import (
     OffsetDeleteResponseTopic,
 )
 from minikafka.protocol.records.group.offset_commit_value import OffsetCommitValue
-from minikafka.server.coordinators.decision import TOMBSTONES_AT_ONCE
+from minikafka.server.coordinators.decision import MAX_TOMBSTONES_PER_STEP
 from minikafka.server.coordinators.group import records
 from minikafka.server.coordinators.group.classic.group import (
     CONSUMER_PROTOCOL_TYPE,
@@ -178,21 +178,21 @@ def delete(
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     if not isinstance(group, ClassicGroup):
         require_offsets(group)
-    elif not _can_tell_topics(group):
+    elif not _has_known_topics(group):
         # The coordinator cannot decode which topics the members of other protocols use.
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
     topics = [_delete_topic(state, group, topic, decision) for topic in request.topics]
     decision.answer(waiter, OffsetDeleteResponse(topics=topics))
 
 
-def _can_tell_topics(group: ClassicGroup) -> bool:
+def _has_known_topics(group: ClassicGroup) -> bool:
     return group.state is GroupState.EMPTY or group.protocol_type == CONSUMER_PROTOCOL_TYPE
 
 
 def remove_topics(state: GroupsState, names: Collection[str], decision: Decision) -> None:
     """Add tombstones for every group's committed and pending offsets in the given topics.
 
-    One call deletes at most `TOMBSTONES_AT_ONCE` committed offsets.
+    One call deletes at most `MAX_TOMBSTONES_PER_STEP` committed offsets.
     """
     committed = (
         (group_id, name, index)
@@ -201,7 +201,7 @@ def remove_topics(state: GroupsState, names: Collection[str], decision: Decision
         if name in names
         for index in indexes
     )
-    some = islice(committed, TOMBSTONES_AT_ONCE)
+    some = islice(committed, MAX_TOMBSTONES_PER_STEP)
     keys = dict.fromkeys((*some, *state.pending_offsets.of_topics(names)))
     decision.records.extend(records.offset_tombstone(*key) for key in keys)
 

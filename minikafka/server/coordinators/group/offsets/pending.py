@@ -49,7 +49,7 @@ class PendingOffsets:
         commits[producer_id] = record
         self._producers.setdefault(producer_id, {})[group_id, partition] = None
 
-    def overtake(self, group_id: str, partition: TopicPartition) -> None:
+    def supersede(self, group_id: str, partition: TopicPartition) -> None:
         """Mark a partition's pending commits as superseded by a non-transactional commit."""
         commits = self._groups.get(group_id, {}).get(partition)
         if commits:
@@ -71,21 +71,21 @@ class PendingOffsets:
 
     def end(self, producer_id: int, *, committed: bool) -> list[CoordinatorRecord]:
         """End a producer's transaction and return the offset records that now take effect."""
-        counting: list[CoordinatorRecord] = []
+        effective: list[CoordinatorRecord] = []
         for group_id, partition in self._producers.pop(producer_id, ()):
             partitions = self._groups[group_id]
             commits = partitions[partition]
             if committed and commits[producer_id] is not None:
-                counting.append(self._overtake_older(commits, producer_id))
+                effective.append(self._supersede_older(commits, producer_id))
             del commits[producer_id]
             if not commits:
                 del partitions[partition]
             if not partitions:
                 del self._groups[group_id]
-        return counting
+        return effective
 
     @staticmethod
-    def _overtake_older(commits: _Commits, producer_id: int) -> CoordinatorRecord:
+    def _supersede_older(commits: _Commits, producer_id: int) -> CoordinatorRecord:
         for each in commits:
             if each == producer_id:
                 break

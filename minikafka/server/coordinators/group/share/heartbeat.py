@@ -71,7 +71,7 @@ def heartbeat(
         membership.remove_members(state, draft, [group.member(member_id).member_id])
         decision.answer(waiter, response)
         return False
-    membership.require_room(state, group, member_id)
+    membership.require_capacity(state, group, member_id)
     if epoch != JOIN_EPOCH:
         check_epoch(group, group.member(member_id), epoch, _OWNS_NOTHING)
     before = group.members.get(member_id)
@@ -135,7 +135,7 @@ def _update_member(
     )
     membership.set_assignment(state, draft, member, reached, now)
     if begins_epoch or is_unchecked:
-        partition_states.want(state, draft, draft.group.all_subscribed_topics())
+        partition_states.request_initialization(state, draft, draft.group.all_subscribed_topics())
     return draft.group.members[member_id]
 
 

@@ -33,7 +33,9 @@ class Initialization(NamedTuple):
     """The start offset of each share partition, by topic id and partition."""
 
 
-def want(state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[str]) -> None:
+def request_initialization(
+    state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[str]
+) -> None:
     """Mark the uninitialized partitions of the named topics as initializing."""
     group = draft.group
     initializing, initialized, deleting = group.partitions
@@ -107,7 +109,7 @@ def announce_alteration(
     draft = GroupDraft(group, decision)
     if by_config and not is_new:
         membership.begin_epoch(state, draft)
-    want(state, draft, names)
+    request_initialization(state, draft, names)
     if is_new and not decision.records:
         draft.write(group.partitions.record(group_id, state.topics))
     return awaited(draft.group)
@@ -121,16 +123,18 @@ def announce_deletion(
     Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     partitions = _require_empty(state, group_id).partitions
-    going = {each: None for each in partitions.topic_ids if topic_ids is None or each in topic_ids}
-    if going:
+    to_delete = {
+        each: None for each in partitions.topic_ids if topic_ids is None or each in topic_ids
+    }
+    if to_delete:
         initializing, initialized, deleting = partitions
         announced = PartitionStates(
-            {each: indexes for each, indexes in initializing.items() if each not in going},
-            {each: indexes for each, indexes in initialized.items() if each not in going},
-            tuple(dict.fromkeys((*deleting, *going))),
+            {each: indexes for each, indexes in initializing.items() if each not in to_delete},
+            {each: indexes for each, indexes in initialized.items() if each not in to_delete},
+            tuple(dict.fromkeys((*deleting, *to_delete))),
         )
         decision.records.append(announced.record(group_id, state.topics))
-    return list(going)
+    return list(to_delete)
 
 
 def confirm_deletion(

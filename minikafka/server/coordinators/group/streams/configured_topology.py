@@ -10,7 +10,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig
-from minikafka.server.coordinators.group.streams.topology import inputs, listing
+from minikafka.server.coordinators.group.streams.topology import format_names, inputs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -47,7 +47,7 @@ class ConfiguredTopology(NamedTuple):
     missing_topics: Sequence[CreatableTopic] = ()
 
 
-class _Misfit(Exception):
+class _PartitionCountMismatch(Exception):
     """Raised when the partition counts of existing topics are incompatible with the topology."""
 
 
@@ -59,7 +59,7 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
     subtopologies = topology.subtopologies.values()
     sources = {name: partition_count(name) for each in subtopologies for name in each.source_topics}
     if absent := [name for name, size in sources.items() if not size]:
-        text = f"Source topics {listing(absent)} are missing."
+        text = f"Source topics {format_names(absent)} are missing."
         return ConfiguredTopology({}, {}, (StatusCode.MISSING_SOURCE_TOPICS, text))
     sizes = topology.repartition_sizes(sources)
 
@@ -78,10 +78,12 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
                 internal[topic.name] = topic
                 sizes[topic.name] = max(sizes.get(topic.name, 0), task_counts[each.subtopology_id])
         missing = _missing(internal.values(), sizes, partition_count)
-    except _Misfit as misfit:
-        return ConfiguredTopology({}, {}, (StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(misfit)))
+    except _PartitionCountMismatch as mismatch:
+        return ConfiguredTopology(
+            {}, {}, (StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(mismatch))
+        )
     if missing:
-        text = f"Internal topics are missing: {listing([topic.name for topic in missing])}"
+        text = f"Internal topics are missing: {format_names([topic.name for topic in missing])}"
         return ConfiguredTopology({}, {}, (StatusCode.MISSING_INTERNAL_TOPICS, text), missing)
     return ConfiguredTopology(task_counts, sizes)
 
@@ -89,7 +91,7 @@ def configure(topology: Topology, partition_count: Callable[[str], int]) -> Conf
 def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[str], int]) -> None:
     """Give each repartition topic the partition count of the topics that it is joined with.
 
-    Raises `_Misfit` if joined topics have different fixed partition counts.
+    Raises `_PartitionCountMismatch` if joined topics have different fixed partition counts.
     """
     for subtopology in topology.subtopologies.values():
         for group in subtopology.copartition_groups:
@@ -99,8 +101,8 @@ def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[s
             fixed = [subtopology.source_topics[index] for index in group.source_topics]
             fixed += [topic.name for topic in topics if topic.partitions]
             if len(set(map(size_of, fixed))) > 1:
-                found = listing({f"{name}={size_of(name)}" for name in fixed})
-                raise _Misfit(
+                found = format_names({f"{name}={size_of(name)}" for name in fixed})
+                raise _PartitionCountMismatch(
                     f"Following topics do not have the same number of partitions: [{{{found}}}]"
                 )
             flexible = [topic.name for topic in topics if not topic.partitions]
@@ -112,8 +114,8 @@ def _missing(
 ) -> list[CreatableTopic]:
     """Return the internal topics that must be created.
 
-    Raises `_Misfit` if a topic exists with the wrong partition count, because adding partitions
-    would move its keys.
+    Raises `_PartitionCountMismatch` if a topic exists with the wrong partition count, because
+    adding partitions would move its keys.
     """
     missing = []
     for topic in internal:
@@ -121,7 +123,7 @@ def _missing(
         if not found:
             missing.append(_creatable(topic, wanted))
         elif found != wanted:
-            raise _Misfit(
+            raise _PartitionCountMismatch(
                 f"Existing topic {topic.name} has different number of partitions: "
                 f"expected {wanted}, found {found}"
             )

@@ -115,19 +115,19 @@ def _admit(
     classic = state.groups.get(group_id)
     is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
     group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
-    membership.require_room(state, group, request.member_id)
+    membership.require_capacity(state, group, request.member_id)
     assert request.topology is not None, "a validated join must have a topology"
-    brought = topology.from_request(request.topology)
+    requested = topology.from_request(request.topology)
     if group.topology is None:
-        brought.check()
-    elif brought.epoch >= group.topology.epoch:
-        require(brought.is_same(group.topology), "Topology updates are not supported yet.")
+        requested.check()
+    elif requested.epoch >= group.topology.epoch:
+        require(requested.is_same(group.topology), "Topology updates are not supported yet.")
     if is_new and classic is not None:
         decision.records.append(records.group_tombstone(group_id))
     if not group.members:
         state.announcements.pop(group_id, None)
         assignment.begin_initial_delay(state, group_id, now)
-    return GroupDraft(group, decision), brought if group.topology is None else None
+    return GroupDraft(group, decision), requested if group.topology is None else None
 
 
 def _known_group(

@@ -42,8 +42,8 @@ def check_request(request: StreamsGroupHeartbeatRequest) -> None:
         "WarmupTasks": request.warmup_tasks,
     }
     if epoch != JOIN_EPOCH:
-        are_alike = len({tasks is None for tasks in lists.values()}) == 1
-        require(are_alike, "If one task-type is non-null, all must be non-null.")
+        is_consistent = len({tasks is None for tasks in lists.values()}) == 1
+        require(is_consistent, "If one task-type is non-null, all must be non-null.")
         require(request.topology is None, "Topology can only be provided when (re-)joining.")
         return
     has_timeout = request.rebalance_timeout_ms != -1

@@ -120,14 +120,14 @@ def check_topic_names(names: Collection[str]) -> None:
     internal = [name for name in names if name in INTERNAL_TOPICS]
     _require(
         not internal,
-        f"Use of Kafka internal topics {listing(internal)} in a Kafka Streams topology is "
+        f"Use of Kafka internal topics {format_names(internal)} in a Kafka Streams topology is "
         "prohibited.",
     )
     illegal = [name for name in names if illegal_name_reason(name)]
-    _require(not illegal, f"Topic names {listing(illegal)} are not valid topic names.")
+    _require(not illegal, f"Topic names {format_names(illegal)} are not valid topic names.")
 
 
-def listing(items: Collection[str]) -> str:
+def format_names(items: Collection[str]) -> str:
     """Join names for a status or error message, truncating a long list."""
     named = ", ".join(sorted(items)[:_NAMED_AT_MOST])
     more = len(items) - _NAMED_AT_MOST
