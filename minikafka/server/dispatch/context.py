@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +11,7 @@ from minikafka.protocol.types import Message
 from minikafka.server.security.authorizer.caller import Caller
 
 if TYPE_CHECKING:
+    from minikafka.protocol.codec import Encode
     from minikafka.server.broker_services.node_services import (
         BrokerServices,
         ControllerServices,
@@ -45,7 +45,7 @@ class NodeContext:
         correlation_id: int,
         client_id: str | None,
         response_header_version: int,
-        encode: Callable[[Message, Callable[[Any], None]], None],
+        encode: Encode,
     ) -> None:
         self.services = services
         self.exchange = exchange

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from functools import partial
 from struct import error as StructError
-from typing import Any
+from typing import Generic, TypeVar, cast, overload
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
@@ -25,11 +25,14 @@ from minikafka.server.dispatch.throttling import Throttler
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
-Interceptor = Callable[[Api, Any, Any], None]
-"""A hook that receives each decoded request and either answers it or passes it to `handle`."""
+ServicesT = TypeVar("ServicesT", bound=BrokerServices | ControllerServices)
+ContextT = TypeVar("ContextT", bound=NodeContext)
+
+Interceptor = Callable[[Api, RequestContext, Message], None]
+"""A broker's hook that answers each decoded request or passes it to `Dispatcher.handle`."""
 
 
-class Dispatcher:
+class Dispatcher(Generic[ServicesT, ContextT]):
     """Serves the requests of broker listeners or controller listeners, depending on `services`.
 
     If `interceptor` is set, it receives every request instead of `handle`. The test kit sets it,
@@ -46,22 +49,32 @@ class Dispatcher:
         "throttler",
     )
 
+    @overload
+    def __init__(
+        self: BrokerDispatcher, services: BrokerServices, modules: Mapping[ApiKey, str]
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Dispatcher[ControllerServices, ControllerContext],
+        services: ControllerServices,
+        modules: Mapping[ApiKey, str],
+    ) -> None: ...
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
         """`modules` maps each served API to the module that contains its handler."""
         is_controller = isinstance(services, ControllerServices)
-        self.services: Any = services
-        self.interceptor: Interceptor | None = None
+        self.services = cast("ServicesT", services)
+        self.interceptor: Callable[[Api, ContextT, Message], None] | None = None
         self._advertised = ADVERTISED_CONTROLLER if is_controller else ADVERTISED_BROKER
         self._modules = modules
-        self._make_context: type[NodeContext] = (
-            ControllerContext if is_controller else RequestContext
+        self._make_context = cast(
+            "type[ContextT]", ControllerContext if is_controller else RequestContext
         )
         self._apis: dict[int, Api] = {}
         self.throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
-            services.channels.serve_own = self._serve_own_request
+            services.channels.serve_own = partial(self._serve_own_request, services)
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
         """Decode and handle one request frame, which excludes the size prefix.
@@ -95,7 +108,13 @@ class Dispatcher:
         )
         if self.services.image.client_quotas and self.throttler is not None:
             handle = self.interceptor or self.handle
-            self.throttler.serve(handle, api, context, partial(decode, frame, position), len(frame))
+            self.throttler.serve(
+                handle,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
+                api,
+                context,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
+                partial(decode, frame, position),
+                len(frame),
+            )
             return
         request, _ = decode(frame, position)
         (self.interceptor or self.handle)(api, context, request)
@@ -118,13 +137,15 @@ class Dispatcher:
             waiting = self._await(api, context, request, result)
             self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
 
-    def _serve_own_request(self, request: Message, on_response: Callable[[Message], None]) -> None:
+    def _serve_own_request(
+        self, services: BrokerServices, request: Message, on_response: Callable[[Message], None]
+    ) -> None:
         """Serve a request from this broker to itself, without a connection or encoding.
 
         `on_response` may be called before this method returns.
         """
         api = self._apis.get(request.api_key) or self._load(request.api_key)
-        context = _OwnRequest(self.services, api, on_response)
+        context = _OwnRequest(services, api, on_response)
         try:
             result = api.handler(context, request)
             if isinstance(result, Generator):
@@ -165,6 +186,10 @@ class Dispatcher:
             response = error_response(context, request, api.refusal, error)
         if response is not None:
             respond(context, request, response, api.refusal)
+
+
+BrokerDispatcher = Dispatcher[BrokerServices, RequestContext]
+"""The dispatcher of a broker's client listeners."""
 
 
 class _OwnRequest(RequestContext):

@@ -31,7 +31,7 @@ from minikafka.protocol.apis import (
     response_header_version,
     valid_versions,
 )
-from minikafka.protocol.codec import decoder, encoder
+from minikafka.protocol.codec import Decode, Encode, decoder, encoder
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.types import Message
 from minikafka.runtime.slices import Steps
@@ -46,6 +46,8 @@ Handler = Callable[[Any, Any], Result]
 on controller listeners, or a `NodeContext` if it serves both.
 """
 Refusal = Callable[[Any, Any, KafkaError], Message | None]
+Codec = tuple[Decode[Message], Encode, int, int]
+"""The request decoder, the response encoder, and the request and response header versions."""
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
@@ -172,10 +174,9 @@ class Api:
         # served.
         self.min_version = max(advertised[0], valid_versions(key)[0])
         self.max_version = advertised[1]
-        # The request decoder, response encoder and both header versions, by API version.
-        self.codecs: dict[int, tuple[Any, Any, int, int]] = {}
+        self.codecs: dict[int, Codec] = {}
 
-    def codec(self, version: int) -> tuple[Any, Any, int, int]:
+    def codec(self, version: int) -> Codec:
         """Return the codec for an API version, compiling it on first use.
 
         Compiling lazily saves time, because a client uses only about fifteen APIs in one version

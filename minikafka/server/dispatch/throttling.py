@@ -55,9 +55,9 @@ class Throttler:
 
     def serve(
         self,
-        handle: Callable[[Api, Any, Any], None],
+        handle: Callable[[Api, RequestContext, Message], None],
         api: Api,
-        context: Any,
+        context: RequestContext,
         decode: Callable[[], tuple[Message, int]],
         size_bytes: int,
     ) -> None:

@@ -40,7 +40,7 @@ _FENCING = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_
 class _PendingMarkers:
     """The markers of one transaction, and the partitions that have not received them yet."""
 
-    __slots__ = ("coordinator_epoch", "missing", "order")
+    __slots__ = ("coordinator_epoch", "markers_to_write", "missing")
 
     def __init__(self, markers_to_write: MarkersToWrite, coordinator_epoch: int) -> None:
         self.markers_to_write = markers_to_write
