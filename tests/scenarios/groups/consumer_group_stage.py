@@ -1,10 +1,10 @@
-"""A stage for one consumer group (KIP-848) on a simulated broker; its members read the topic `t`.
+"""Runs transcript commands against one consumer group (KIP-848) on a simulated broker.
 
-    > topic PARTITIONS
-    > heartbeat NAME     ConsumerGroupHeartbeat with what it owns; the first one joins
-    > leave NAME
+    > topic PARTITIONS   Create the topic `t`, which all members subscribe to.
+    > heartbeat NAME     Send a heartbeat with the member's partitions. The first one joins.
+    > leave NAME         Leave the group.
 
-After each command come the records that the coordinator has written, and its response.
+The output of each command is the records that the coordinator wrote, and its response.
 """
 
 from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster

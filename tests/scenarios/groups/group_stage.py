@@ -1,21 +1,21 @@
-"""A stage for one classic group: clients by name, an imagined clock, everything written down.
+"""Runs transcript commands against one classic group, with named clients and a fake clock.
 
-    > group [key=value …]           an empty shard; keys are settings, dots as underscores
-    > join NAME [options]           JoinGroup. Without `again` a client that has a member id uses
-                                    it; `fresh` forgets it, as a restarted process has
-        protocols=range,roundrobin  in order of preference (range)
-        topics=t1,t2  owned=t1-0    what the metadata says
+    > group [key=value …]           Create an empty shard. Keys are settings with _ for dots.
+    > join NAME [options]           Send JoinGroup with the client's member id, if it has one.
+        fresh                       Discard the member id first, like a restarted process.
+        protocols=range,roundrobin  The protocols in order of preference (default: range).
+        topics=t1,t2  owned=t1-0    The contents of the subscription metadata.
         instance=I  session=10000  rebalance=30000  version=9
-    > sync NAME [MEMBER=TEXT …]     SyncGroup; the leader gives each member an assignment
+    > sync NAME [MEMBER=TEXT …]     Send SyncGroup. The leader passes each member's assignment.
     > heartbeat NAME | leave NAME [instance=I]
-    > commit NAME TOPIC-P OFFSET    OffsetCommit of a member; NAME `-` is a simple consumer
-    > fetch                         all committed offsets
-    > wait MS                       time passes, deadline by deadline
-    > age DAYS                      offsets grow older
-    > reload                        the coordinator moves: all that is left is in the log
+    > commit NAME TOPIC-P OFFSET    Send OffsetCommit. The NAME `-` is a standalone consumer.
+    > fetch                         Show all committed offsets.
+    > wait MS                       Advance the clock and fire the timers that expire.
+    > age DAYS                      Advance the wall clock and expire offsets.
+    > reload                        Rebuild the shard from its log, as after a failover.
 
-Member ids are shown as client names; the second id of a client is `name#2`. After each command come
-the answers (NAME: …), the records written, and the state of the group.
+Member ids are shown as client names, and a client's second id is `name#2`. The output of each
+command is the responses (NAME: …), the records written and the state of the group.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ DAY_MS = 86_400_000
 
 
 class Consumer:
-    """What a client remembers."""
+    """The state that one client keeps between requests."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -78,7 +78,7 @@ class Consumer:
 
 
 class Call:
-    """One request that waits for its answer."""
+    """A `Waiter` that adds its response to the transcript."""
 
     def __init__(self, stage: Stage, consumer: Consumer) -> None:
         self.stage = stage
@@ -92,7 +92,7 @@ class Call:
 
 
 class Stage:
-    """The machine, the records it has written, its clients and the lines it makes."""
+    """A group coordinator shard with its log, its clients and the transcript's output lines."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
@@ -112,7 +112,7 @@ class Stage:
             state += f" members {' '.join(map(self.alias, group.members))}"
         return [*self.lines, state]
 
-    # -- what happens -----------------------------------------------------------------------------
+    # -- commands ---------------------------------------------------------------------------------
 
     def _group(self, plain: list[str], options: dict[str, str]) -> None:
         values = {
@@ -230,12 +230,12 @@ class Stage:
     def _fetch(self, plain: list[str], options: dict[str, str]) -> None:
         wanted = OffsetFetchRequestGroup(group_id=GROUP_ID, topics=None)
         found = self.machine.fetch_offsets(wanted, require_stable=True)
-        told = [
+        text = [
             f"{topic.name}-{partition.partition_index} {partition.committed_offset}"
             for topic in found.topics
             for partition in topic.partitions
         ]
-        self.lines.append(f"committed: {', '.join(told) or 'nothing'}")
+        self.lines.append(f"committed: {', '.join(text) or 'nothing'}")
 
     def _wait(self, plain: list[str], options: dict[str, str]) -> None:
         end_ms = self.now_ms + int(plain[0])
@@ -248,7 +248,7 @@ class Stage:
         self.aged_ms += int(float(plain[0]) * DAY_MS)
         self.decide(None, self.machine.remove_expired)
 
-    # -- deciding, as a host does -----------------------------------------------------------------
+    # -- a minimal coordinator runtime ------------------------------------------------------------
 
     def moment(self) -> CurrentTime:
         return CurrentTime(self.now_ms, WALL_MS + self.now_ms + self.aged_ms)
@@ -276,7 +276,7 @@ class Stage:
                 waiter.answer(response)
         self.lines += [self.shown(record) for record in decision.records]
 
-    # -- what is shown ----------------------------------------------------------------------------
+    # -- output -----------------------------------------------------------------------------------
 
     def alias(self, member_id: str | None) -> str:
         if not member_id:
@@ -288,34 +288,34 @@ class Stage:
         return self.aliases[member_id]
 
     def answered(self, consumer: Consumer, response: Any) -> None:
-        told = ""
+        text = ""
         if isinstance(response, JoinGroupResponse):
             consumer.member_id = response.member_id or consumer.member_id
-            told = self.shown_join(consumer, response)
+            text = self.shown_join(consumer, response)
         elif isinstance(response, SyncGroupResponse):
-            told = f"assigned {response.assignment.decode() or 'nothing'}"
+            text = f"assigned {response.assignment.decode() or 'nothing'}"
         elif isinstance(response, HeartbeatResponse):
-            told = ErrorCode(response.error_code).name if response.error_code else "alive"
+            text = ErrorCode(response.error_code).name if response.error_code else "alive"
         elif isinstance(response, LeaveGroupResponse):
             (member,) = response.members
-            told = ErrorCode(member.error_code).name if member.error_code else "left"
+            text = ErrorCode(member.error_code).name if member.error_code else "left"
         else:
             assert isinstance(response, OffsetCommitResponse)
             code = response.topics[0].partitions[0].error_code
-            told = ErrorCode(code).name if code else "committed"
-        self.lines.append(f"{consumer.name}: {told}")
+            text = ErrorCode(code).name if code else "committed"
+        self.lines.append(f"{consumer.name}: {text}")
 
     def shown_join(self, consumer: Consumer, response: JoinGroupResponse) -> str:
         if response.error_code:
-            told = ErrorCode(response.error_code).name
-            return f"{told} {self.alias(response.member_id)}" if response.member_id else told
+            text = ErrorCode(response.error_code).name
+            return f"{text} {self.alias(response.member_id)}" if response.member_id else text
         consumer.generation = response.generation_id
-        told = f"joined generation {response.generation_id} as {self.alias(response.member_id)}"
+        text = f"joined generation {response.generation_id} as {self.alias(response.member_id)}"
         if not response.members:
-            return f"{told}, {self.alias(response.leader)} leads"
+            return f"{text}, {self.alias(response.leader)} leads"
         roster = " ".join(self.alias(member.member_id) for member in response.members)
-        told += f" with {response.protocol_name}, leads {roster}"
-        return told + (", skips assignment" if response.skip_assignment else "")
+        text += f" with {response.protocol_name}, leads {roster}"
+        return text + (", skips assignment" if response.skip_assignment else "")
 
     def shown(self, record: CoordinatorRecord) -> str:
         key, value = record.key, record.value
@@ -336,7 +336,7 @@ class Stage:
 
 
 def decoded(key: bytes, value: bytes | None) -> CoordinatorRecord:
-    """A record as it comes back from the log."""
+    """Decode a record's bytes as the coordinator's loader would."""
     about = GROUP.decode_key(key)
     if value is None:
         return CoordinatorRecord(about, None)

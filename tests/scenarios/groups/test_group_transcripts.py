@@ -1,5 +1,7 @@
-"""Plays the transcripts beside it; `group_stage` and `consumer_group_stage` say how they are
-written."""
+"""Replays the group transcripts in this directory and compares the output.
+
+`group_stage` and `consumer_group_stage` describe the commands.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ TRANSCRIPTS = sorted(HERE.glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
-def test_the_transcript_is_what_happens(path: Path) -> None:
+def test_transcript_matches_the_actual_output(path: Path) -> None:
     if path.stem.startswith("kip848"):
         with simulation(limit_s=60) as loop:
             assert_is_what_happens(ConsumerGroupStage(loop), path)
@@ -25,5 +27,5 @@ def test_the_transcript_is_what_happens(path: Path) -> None:
         assert_is_what_happens(Stage(), path)
 
 
-def test_there_are_transcripts() -> None:
+def test_transcripts_are_found() -> None:
     assert len(TRANSCRIPTS) >= 6

@@ -1,15 +1,16 @@
-"""Plays the transcripts in this folder on three simulated brokers with the topic `orders`.
+"""Replays this directory's transcripts on three simulated brokers with the topic `orders`.
 
-    > init NAME ID v1|v2        a new producer with this transactional id and protocol version
-    > send NAME orders-0 VALUE  it writes a record in its transaction
-    > commit NAME, abort NAME   it ends the transaction
-    > late NAME                 a delayed copy of its last EndTxn arrives
-    > read orders-0             what consumers of both isolation levels get
-    > wait SECONDS              transactions time out after 5 s, and are checked every second
+    > init NAME ID v1|v2        Start a producer with this transactional id and version.
+    > send NAME orders-0 VALUE  Write a record in the producer's transaction.
+    > commit NAME, abort NAME   End the transaction.
+    > late NAME                 Deliver a delayed copy of the producer's last EndTxn.
+    > read orders-0             Show what consumers read at both isolation levels.
+    > wait SECONDS              Wait. Transactions time out after 5 s, checked every second.
 
-Below a command are the producer's requests with their results, and indented what the brokers have
-committed to their logs, as `partition@offset`. To record what happens today:
-`PYTHONPATH=tests python tests/scenarios/transactions/test_transaction_transcripts.py NAME…`.
+The output of a command is the producer's requests with their results. Indented lines show the
+records that the brokers committed, as `partition@offset`. To regenerate a transcript, run:
+
+    PYTHONPATH=tests python tests/scenarios/transactions/test_transaction_transcripts.py NAME…
 """
 
 import asyncio
@@ -42,7 +43,7 @@ SETTINGS = {
 
 
 class RecordedClient(ProtocolClient):
-    """Adds a line for each request, retries aside, before the lines that it causes."""
+    """A client that adds a transcript line for each request, not counting retries."""
 
     def __init__(self, cluster: SimCluster, name: str, lines: list[str]) -> None:
         super().__init__(cluster, name)
@@ -76,10 +77,10 @@ class Stage:
     def play(self, command: str) -> list[str]:
         name, *words = command.split()
         self._lines.clear()
-        with suppress(KafkaError):  # it is in the transcript
+        with suppress(KafkaError):  # The transcript shows the error.
             self.cluster.loop.run_until_complete(getattr(self, f"_{name}")(*words))
         self.cluster.loop.run_until_complete(asyncio.sleep(0.1))
-        # Which broker's block of a thousand ids they come from is of no interest.
+        # Producer ids are shown modulo 1000, because the broker's id block is irrelevant.
         return [
             re.sub(r"(?<=producer )\d+", lambda found: str(int(found[0]) % 1000), line)
             for line in self._lines
@@ -94,7 +95,7 @@ class Stage:
         lines = self._lines
         lines += [f"  {line}" for line in describe(partition, batch)]
         if len(lines) > 1 and all("marker" in line for line in lines[-2:]):
-            lines[-2:] = sorted(lines[-2:])  # they are written at the same time
+            lines[-2:] = sorted(lines[-2:])  # Markers are written concurrently.
 
     async def _init(self, name: str, transactional_id: str, version: str) -> None:
         client = self._clients[name] = RecordedClient(self.cluster, name, self._lines)
@@ -148,7 +149,7 @@ def play(text: str) -> str:
 
 
 @pytest.mark.parametrize("path", sorted(HERE.glob("*.txt")), ids=lambda path: path.stem)
-def test_the_transcript_is_what_happens(path: Path) -> None:
+def test_transcript_matches_the_actual_output(path: Path) -> None:
     expected = path.read_text()
     assert play(expected) == expected
 

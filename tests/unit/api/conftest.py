@@ -1,8 +1,8 @@
-"""A broker's handlers without its sockets and its quorum: real frames, real image, real logs.
+"""Fixtures that run a broker's handlers with real logs but without sockets or a quorum.
 
-`ask` sends one request through the dispatcher, as bytes in its version, and decodes the answer. The
-controller is a small one of our own (`TestController`): what it is asked is written
-down, and topics that it creates appear in the image.
+`Cluster.ask` encodes a request, passes it through the dispatcher and decodes the response.
+`TestController` replaces the controller. It records every request and adds created topics to the
+metadata image.
 """
 
 import asyncio
@@ -72,7 +72,7 @@ CLUSTER_ID = "G9pOVcrcTuKIrxnu_FpNhg"
 
 
 class ClientConnection:
-    """What a handler sees of a connection."""
+    """A stub with the connection attributes that handlers use."""
 
     def __init__(self, listener: str, local: tuple[str, int]) -> None:
         self.listener = listener
@@ -81,7 +81,7 @@ class ClientConnection:
         self.principal = ANONYMOUS
 
     def when_lost(self, callback: Any) -> None:
-        """Nobody closes this one."""
+        """Do nothing, because this connection is never closed."""
 
 
 def _bytes_of(part: Any) -> bytes:
@@ -94,7 +94,7 @@ def _bytes_of(part: Any) -> bytes:
 
 
 class OneExchange:
-    """One request's answer, collected."""
+    """An exchange that collects the response to one request in a future."""
 
     closed = False
 
@@ -106,14 +106,14 @@ class OneExchange:
         self.answered.set_result(b"".join(map(_bytes_of, parts)))
 
     def when_closed(self, callback: Any) -> None:
-        """Nobody closes this one."""
+        """Do nothing, because this exchange is never closed."""
 
     def close(self, reason: str) -> None:
         self.answered.set_exception(ConnectionError(reason))
 
 
 class TestController:
-    """An active controller that creates topics at once and notes down everything else."""
+    """A fake active controller that records requests and creates topics immediately."""
 
     __test__ = False
 
@@ -148,7 +148,7 @@ class TestController:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
 
     def _decide(self, request: Message, version: int) -> Message:
-        """As a real controller with this broker's settings, and nothing in its metadata."""
+        """Execute a request on a real controller with this broker's settings and no metadata."""
         settings = self.cluster.services.settings
         controller = ClusterController(
             cluster_id=CLUSTER_ID, settings=settings, random=random.Random(8), new_uuid=uuid.uuid4
@@ -164,7 +164,7 @@ class TestController:
 
 
 class Replicas:
-    """This broker's partitions by name, each with a real log."""
+    """A minimal replica manager whose partitions have real logs."""
 
     def __init__(
         self, image: MetadataImage, settings: BrokerSettings, directory: Path, purgatory: Purgatory
@@ -250,7 +250,7 @@ class Replicas:
 
 
 class Cluster:
-    """The metadata of a cluster, made of the records that the controller would write."""
+    """One broker's services and a metadata image that tests build from controller records."""
 
     def __init__(self, settings: BrokerSettings, directory: Path) -> None:
         directory.mkdir(exist_ok=True)
@@ -281,7 +281,7 @@ class Cluster:
         self.dispatcher = Dispatcher(self.services, SERVED)
 
     def replay(self, *records: Any) -> None:
-        """Commit records: into the image, and to the replicas."""
+        """Apply metadata records to the image and to the replicas."""
         for record in records:
             replay_record(self.image, record)
             self.image.offset += 1
@@ -290,7 +290,7 @@ class Cluster:
     def add_broker(
         self, broker_id: int, *listeners: str, fenced: bool = False, **rest: Any
     ) -> None:
-        """Register a broker; each listener is `NAME://host:port`."""
+        """Register a broker. Each listener has the form `NAME://host:port`."""
         endpoints = []
         for listener in listeners:
             name, _, address = listener.partition("://")
@@ -332,7 +332,7 @@ class Cluster:
     def append(
         self, topic: str, *timestamps: int, index: int = 0, value: bytes = b"x", **header: Any
     ) -> None:
-        """Append one batch to a partition led here, a record for each timestamp."""
+        """Append one batch with a record for each timestamp to a local partition."""
         partition = self.replicas.partition(topic, index)
         batch = memoryview(
             bytearray(build_batch([(ts, None, value, []) for ts in timestamps], **header))
@@ -353,9 +353,9 @@ class Cluster:
         local: tuple[str, int] = ("127.0.0.1", 9092),
         client_id: str = "tester",
     ) -> Any:
-        """Send `request` in `version` as its bytes; the decoded answer.
+        """Encode and send `request` and return the decoded response.
 
-        A ProtocolError or ConnectionError is what the client would see as a closed connection.
+        Raises ProtocolError or ConnectionError if a real client would see the connection close.
         """
         frame = request_frame(request, version, client_id)
         data = await self.ask_raw(frame, listener=listener, local=local)
@@ -373,15 +373,15 @@ class Cluster:
         listener: str = "PLAINTEXT",
         local: tuple[str, int] = ("127.0.0.1", 9092),
     ) -> bytes:
-        """The answer to a request, both as bytes without their size."""
+        """Send a request frame and return the response frame, both without a size prefix."""
         exchange = OneExchange(ClientConnection(listener, local))
         received = bytearray(frame)
         self.dispatcher.serve(exchange, memoryview(received))  # type: ignore[arg-type]
-        received[:] = b"\xaa" * len(received)  # the next request has come
+        received[:] = b"\xaa" * len(received)  # The network layer reuses its buffer.
         return await asyncio.wait_for(exchange.answered, 5)
 
     async def settle(self) -> None:
-        """Let the tasks in the background run until nothing is left to do."""
+        """Run the event loop until the background tasks are idle."""
         for _ in range(50):
             await asyncio.sleep(0)
 
@@ -431,7 +431,7 @@ async def cluster(bare: Cluster) -> Cluster:
 
 @pytest.fixture
 async def make_cluster(tmp_path: Path) -> Any:
-    """Make clusters with settings of their own."""
+    """Return a function that creates a cluster with the given settings."""
     made: list[Cluster] = []
 
     def make(**overrides: str) -> Cluster:
@@ -445,7 +445,7 @@ async def make_cluster(tmp_path: Path) -> Any:
 
 @pytest.fixture
 async def broker(make_cluster: Any) -> Broker:
-    """One topic `orders` of three partitions, led here and followed by 2."""
+    """A broker that leads the three partitions of `orders`, with broker 2 as the follower."""
     cluster = make_cluster()
     cluster.add_broker(NODE_ID, "PLAINTEXT://127.0.0.1:9092")
     cluster.add_broker(2, "PLAINTEXT://other.example:9094", rack="r2")

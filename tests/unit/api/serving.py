@@ -1,4 +1,4 @@
-"""A broker that is asked through its dispatcher, and the exchanges that keep its answers."""
+"""Helpers that send requests through a dispatcher synchronously and capture the responses."""
 
 import time
 from typing import Any
@@ -20,13 +20,13 @@ NOW_MS = int(time.time() * 1000)
 
 
 def frame_of(request: Message, version: int, client_id: str, correlation_id: int = 0) -> memoryview:
-    """The request as a dispatcher gets it."""
+    """Encode a request as the frame that a dispatcher receives."""
     frame = framed(request, version, correlation_id=correlation_id, client_id=client_id)
     return memoryview(bytearray(frame[4:]))
 
 
-class Wire:
-    """An exchange that keeps its answer as bytes; None until there is one."""
+class CapturedExchange:
+    """An exchange that stores the response bytes in `data`, which is None until there is one."""
 
     class connection:
         listener = "PLAINTEXT"
@@ -37,7 +37,6 @@ class Wire:
     def __init__(self, request: Message, version: int) -> None:
         self.kind = type(request).api_key, version
         self.data: bytes | None = None
-        self.regions = 0
         self.closed = ""
 
     def answer(self, parts: Any) -> None:
@@ -45,7 +44,6 @@ class Wire:
         self.data = b""
         for part in parts:
             if isinstance(part, FileRegion):
-                self.regions += 1
                 self.data += part.read(0, part.size)
                 part.release()
             else:
@@ -58,10 +56,10 @@ class Wire:
         self.closed = reason
 
     def when_closed(self, callback: Any) -> None:
-        """Nobody closes this one."""
+        """Do nothing, because this exchange is never closed."""
 
     def let_produce_pass(self) -> None:
-        """Nobody is behind this one."""
+        """Do nothing, because no other request shares this connection."""
 
     @property
     def response(self) -> Any:
@@ -78,13 +76,13 @@ class Broker:
         self.cluster = cluster
         self.dispatcher = Dispatcher(cluster.services, SERVED)
 
-    def send(self, request: Message, version: int, client_id: str = "x") -> Wire:
-        """Send a request; its answer may still be under way."""
-        exchange = Wire(request, version)
+    def send(self, request: Message, version: int, client_id: str = "x") -> CapturedExchange:
+        """Send a request and return its exchange, which may not have a response yet."""
+        exchange = CapturedExchange(request, version)
         self.dispatcher.serve(exchange, frame_of(request, version, client_id))  # type: ignore[arg-type]
         return exchange
 
     def ask(self, request: Message, version: int, client_id: str = "x") -> Any:
-        """The response that comes at once; None if there is none."""
+        """Send a request and return its immediate response, or None if there is none."""
         wire = self.send(request, version, client_id)
         return wire.response if wire.data else None

@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs and AlterConfigs: what a broker judges, and what it passes on."""
+"""Tests of how a broker validates and forwards IncrementalAlterConfigs and AlterConfigs."""
 
 import logging
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ Change = tuple[str, int, str | None]
 
 @pytest.fixture
 def levels() -> Iterator[logging.Logger]:
-    """A logger of the test's own; the levels are as before afterwards."""
+    """Provide a test logger, and restore the log levels afterwards."""
     logger = logging.getLogger(LOGGER_NAME)
     root = logging.root.level
     yield logger
@@ -46,7 +46,7 @@ def changing(*resources: tuple[int, str, list[Change]], **rest: Any) -> Any:
 
 
 def accepting(request: Any) -> Any:
-    """The controller's answer when it takes all of `request`."""
+    """Build the response of a controller that accepts every resource of `request`."""
     return incremental.IncrementalAlterConfigsResponse(
         responses=[
             incremental.AlterConfigsResourceResponse(
@@ -67,7 +67,7 @@ async def codes(cluster: Any, request: Any, version: int = 1) -> list[int]:
 
 
 @pytest.mark.parametrize("version", range(2))
-async def test_the_controllers_resources_are_passed_on_together(cluster: Any, version: int) -> None:
+async def test_valid_resources_are_forwarded_in_one_request(cluster: Any, version: int) -> None:
     request = changing(
         (TOPIC, "a", [("retention.ms", SET, "1")]),
         (BROKER, "5", [("log.cleaner.threads", SET, "2")]),
@@ -77,10 +77,16 @@ async def test_the_controllers_resources_are_passed_on_together(cluster: Any, ve
         validate_only=True,
     )
     answer = accepting(request)
-    answer.responses[0].error_code = 3
+    answer.responses[0].error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     answer.responses[0].error_message = "not there"
     cluster.controller.answers.append(answer)
-    assert await codes(cluster, request, version) == [3, 42, 0, 0, 0]
+    assert await codes(cluster, request, version) == [
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+    ]
     ((passed_on, passed_version, client_id),) = cluster.controller.asked
     assert [r.resource_type for r in passed_on.resources] == [TOPIC, GROUP, CLIENT_METRICS, BROKER]
     assert passed_on.validate_only
@@ -98,49 +104,52 @@ async def test_the_controllers_resources_are_passed_on_together(cluster: Any, ve
 async def test_nulls_and_repeated_keys_never_reach_the_controller(
     cluster: Any, changes: list[Change]
 ) -> None:
-    assert await codes(cluster, changing((TOPIC, "a", changes))) == [42]
+    assert await codes(cluster, changing((TOPIC, "a", changes))) == [ErrorCode.INVALID_REQUEST]
     assert cluster.controller.asked == []
 
 
-async def test_a_resource_named_twice_fails_in_both_places(cluster: Any) -> None:
+async def test_duplicate_resource_fails_in_both_entries(cluster: Any) -> None:
     twice = (TOPIC, "a", [("segment.ms", SET, "1")])
-    assert await codes(cluster, changing(twice, twice)) == [42, 42]
+    assert await codes(cluster, changing(twice, twice)) == [
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+    ]
 
 
 @pytest.mark.parametrize("kind", [0, 1, 3, 99])
-async def test_an_unknown_type_fails_alone(cluster: Any, kind: int) -> None:
+async def test_unknown_resource_type_fails_only_that_resource(cluster: Any, kind: int) -> None:
     request = changing((kind, "a", []), (TOPIC, "a", []))
     cluster.controller.answers.append(accepting(changing((TOPIC, "a", []))))
-    assert await codes(cluster, request) == [42, 0]
+    assert await codes(cluster, request) == [ErrorCode.INVALID_REQUEST, ErrorCode.NONE]
 
 
 @pytest.mark.parametrize(
     ("name", "change", "code"),
     [
-        ("1", ("log.cleaner.threads", SET, "2"), 0),
-        ("", ("log.cleaner.threads", SET, "2"), 0),
-        ("1", ("log.cleaner.threads", SET, "many"), 42),
-        ("1", ("num.partitions", SET, "2"), 42),
-        ("", ("num.partitions", SET, "2"), 42),
-        ("1", ("num.partitions", DELETE, None), 0),
-        ("", ("listeners", SET, "PLAINTEXT://:1"), 42),
-        ("1", ("some.plugins.key", SET, "x"), 0),
-        ("1", ("log.cleaner.threads", APPEND, "2"), 40),
-        ("1", ("log.cleaner.threads", 7, "2"), 42),
-        ("5", ("log.cleaner.threads", SET, "2"), 42),
-        ("me", ("log.cleaner.threads", SET, "2"), 42),
+        ("1", ("log.cleaner.threads", SET, "2"), ErrorCode.NONE),
+        ("", ("log.cleaner.threads", SET, "2"), ErrorCode.NONE),
+        ("1", ("log.cleaner.threads", SET, "many"), ErrorCode.INVALID_REQUEST),
+        ("1", ("num.partitions", SET, "2"), ErrorCode.INVALID_REQUEST),
+        ("", ("num.partitions", SET, "2"), ErrorCode.INVALID_REQUEST),
+        ("1", ("num.partitions", DELETE, None), ErrorCode.NONE),
+        ("", ("listeners", SET, "PLAINTEXT://:1"), ErrorCode.INVALID_REQUEST),
+        ("1", ("some.plugins.key", SET, "x"), ErrorCode.NONE),
+        ("1", ("log.cleaner.threads", APPEND, "2"), ErrorCode.INVALID_CONFIG),
+        ("1", ("log.cleaner.threads", 7, "2"), ErrorCode.INVALID_REQUEST),
+        ("5", ("log.cleaner.threads", SET, "2"), ErrorCode.INVALID_REQUEST),
+        ("me", ("log.cleaner.threads", SET, "2"), ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_only_the_broker_itself_judges_its_settings(
+async def test_broker_validates_its_settings_before_forwarding(
     cluster: Any, name: str, change: Change, code: int
 ) -> None:
     request = changing((BROKER, name, [change]))
     cluster.controller.answers.append(accepting(request))
     assert await codes(cluster, request) == [code]
-    assert len(cluster.controller.asked) == (code == 0)
+    assert len(cluster.controller.asked) == (code == ErrorCode.NONE)
 
 
-async def test_a_list_is_appended_to_what_is_set(cluster: Any) -> None:
+async def test_append_is_validated_with_the_existing_list(cluster: Any) -> None:
     cluster.replay(
         ConfigRecord(
             resource_type=BROKER, resource_name="1", name="log.cleanup.policy", value="compact"
@@ -148,25 +157,29 @@ async def test_a_list_is_appended_to_what_is_set(cluster: Any) -> None:
     )
     request = changing((BROKER, "1", [("log.cleanup.policy", APPEND, "delete")]))
     cluster.controller.answers.append(accepting(request))
-    assert await codes(cluster, request) == [0]
+    assert await codes(cluster, request) == [ErrorCode.NONE]
     request = changing((BROKER, "1", [("log.cleanup.policy", APPEND, "shred")]))
-    assert await codes(cluster, request) == [42]
+    assert await codes(cluster, request) == [ErrorCode.INVALID_REQUEST]
 
 
 @pytest.mark.parametrize(
     ("name", "change", "code"),
     [
-        ("1", ("num.io.threads", SET, "40"), 0),
-        ("1", ("num.io.threads", SET, "41"), 42),
-        ("1", ("num.io.threads", SET, "10"), 0),
-        ("1", ("num.io.threads", SET, "9"), 42),
-        ("1", ("num.io.threads", DELETE, None), 0),  # back to 12, which is for all brokers
-        ("", ("num.io.threads", SET, "900"), 0),  # not for this one, which has a number of its own
-        ("", ("num.network.threads", SET, "1"), 0),
-        ("", ("num.network.threads", SET, "7"), 42),
+        ("1", ("num.io.threads", SET, "40"), ErrorCode.NONE),
+        ("1", ("num.io.threads", SET, "41"), ErrorCode.INVALID_REQUEST),
+        ("1", ("num.io.threads", SET, "10"), ErrorCode.NONE),
+        ("1", ("num.io.threads", SET, "9"), ErrorCode.INVALID_REQUEST),
+        (
+            "1",
+            ("num.io.threads", DELETE, None),
+            ErrorCode.NONE,
+        ),  # back to the cluster-wide value, 12
+        ("", ("num.io.threads", SET, "900"), ErrorCode.NONE),  # this broker has an override
+        ("", ("num.network.threads", SET, "1"), ErrorCode.NONE),
+        ("", ("num.network.threads", SET, "7"), ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_a_count_of_threads_changes_by_steps(
+async def test_thread_count_may_at_most_double_or_halve(
     cluster: Any, name: str, change: Change, code: int
 ) -> None:
     for whose, value in (("", "12"), ("1", "20")):
@@ -180,36 +193,40 @@ async def test_a_count_of_threads_changes_by_steps(
     assert await codes(cluster, request) == [code]
 
 
-async def test_loggers_change_here_and_now(cluster: Any, levels: logging.Logger) -> None:
+async def test_log_levels_change_without_the_controller(
+    cluster: Any, levels: logging.Logger
+) -> None:
     request = changing((LOGGER, "1", [(LOGGER_NAME, SET, "TRACE")]))
-    assert await codes(cluster, request) == [0]
+    assert await codes(cluster, request) == [ErrorCode.NONE]
     assert levels.level == 5
     request = changing((LOGGER, "1", [(LOGGER_NAME, DELETE, None)]))
-    assert await codes(cluster, request) == [0]
+    assert await codes(cluster, request) == [ErrorCode.NONE]
     assert levels.level == logging.NOTSET
     assert cluster.controller.asked == []
 
 
-async def test_validation_alone_changes_no_level(cluster: Any, levels: logging.Logger) -> None:
+async def test_validate_only_does_not_change_log_levels(
+    cluster: Any, levels: logging.Logger
+) -> None:
     request = changing((LOGGER, "1", [(LOGGER_NAME, SET, "ERROR")]), validate_only=True)
-    assert await codes(cluster, request) == [0]
+    assert await codes(cluster, request) == [ErrorCode.NONE]
     assert levels.level == logging.NOTSET
 
 
 @pytest.mark.parametrize(
     ("change", "code"),
     [
-        (("no.such.logger", SET, "INFO"), 40),
-        ((LOGGER_NAME, SET, "debug"), 40),
-        ((LOGGER_NAME, SET, "LOUD"), 40),
-        ((LOGGER_NAME, SET, None), 42),
-        ((LOGGER_NAME, APPEND, "INFO"), 42),
-        ((LOGGER_NAME, SUBTRACT, "INFO"), 42),
-        (("root", DELETE, None), 42),
-        ((LOGGER_NAME, 7, "INFO"), -1),
+        (("no.such.logger", SET, "INFO"), ErrorCode.INVALID_CONFIG),
+        ((LOGGER_NAME, SET, "debug"), ErrorCode.INVALID_CONFIG),
+        ((LOGGER_NAME, SET, "LOUD"), ErrorCode.INVALID_CONFIG),
+        ((LOGGER_NAME, SET, None), ErrorCode.INVALID_REQUEST),
+        ((LOGGER_NAME, APPEND, "INFO"), ErrorCode.INVALID_REQUEST),
+        ((LOGGER_NAME, SUBTRACT, "INFO"), ErrorCode.INVALID_REQUEST),
+        (("root", DELETE, None), ErrorCode.INVALID_REQUEST),
+        ((LOGGER_NAME, 7, "INFO"), ErrorCode.UNKNOWN_SERVER_ERROR),
     ],
 )
-async def test_a_bad_change_of_a_level_takes_the_whole_resource_with_it(
+async def test_invalid_log_level_change_fails_the_whole_resource(
     cluster: Any, levels: logging.Logger, change: Change, code: int
 ) -> None:
     other = ("minikafka.api", SET, "ERROR")
@@ -220,17 +237,24 @@ async def test_a_bad_change_of_a_level_takes_the_whole_resource_with_it(
 async def test_loggers_of_another_node_are_refused(cluster: Any, levels: logging.Logger) -> None:
     change = [(LOGGER_NAME, SET, "INFO")]
     request = changing((LOGGER, "5", change), (LOGGER, "", change), (LOGGER, "x", change))
-    assert await codes(cluster, request) == [42, 42, 42]
+    assert await codes(cluster, request) == [
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+    ]
 
 
-async def test_no_level_changes_when_the_controller_cannot_be_asked(
+async def test_log_levels_are_unchanged_when_forwarding_fails(
     cluster: Any, levels: logging.Logger
 ) -> None:
     cluster.controller.answers.append(KafkaError(ErrorCode.REQUEST_TIMED_OUT))
     request = changing(
         (LOGGER, "1", [(LOGGER_NAME, SET, "ERROR")]), (TOPIC, "a", [("segment.ms", SET, "1")])
     )
-    assert await codes(cluster, request) == [7, 7]
+    assert await codes(cluster, request) == [
+        ErrorCode.REQUEST_TIMED_OUT,
+        ErrorCode.REQUEST_TIMED_OUT,
+    ]
     assert levels.level == logging.NOTSET
 
 
@@ -251,7 +275,7 @@ def replacing_with(*resources: tuple[int, str, dict[str, str | None]]) -> Any:
 
 
 @pytest.mark.parametrize("version", range(3))
-async def test_replacing_is_passed_on_in_every_version(cluster: Any, version: int) -> None:
+async def test_alter_configs_is_forwarded_in_every_version(cluster: Any, version: int) -> None:
     request = replacing_with(
         (TOPIC, "a", {"retention.ms": "1"}),
         (LOGGER, "1", {"root": "INFO"}),
@@ -265,11 +289,16 @@ async def test_replacing_is_passed_on_in_every_version(cluster: Any, version: in
             ]
         )
     )
-    assert await codes(cluster, request, version) == [0, 42, 42, 42]
+    assert await codes(cluster, request, version) == [
+        ErrorCode.NONE,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+    ]
     assert len(cluster.controller.asked[0][0].resources) == 1
 
 
-async def test_a_refused_replacement_names_every_resource(cluster: Any) -> None:
+async def test_alter_configs_error_is_reported_for_every_resource(cluster: Any) -> None:
     cluster.controller.answers.append(KafkaError(ErrorCode.NOT_CONTROLLER))
     request = replacing_with((TOPIC, "a", {}), (GROUP, "g", {}))
-    assert await codes(cluster, request, 2) == [41, 41]
+    assert await codes(cluster, request, 2) == [ErrorCode.NOT_CONTROLLER, ErrorCode.NOT_CONTROLLER]

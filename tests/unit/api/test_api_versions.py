@@ -1,4 +1,4 @@
-"""ApiVersions: the list that every client begins with."""
+"""Tests of the ApiVersions handler."""
 
 from typing import Any
 
@@ -16,22 +16,22 @@ def named(name: str = "probe", version: str = "1.0") -> ApiVersionsRequest:
 
 
 @pytest.mark.parametrize("version", range(5))
-async def test_lists_what_is_served_in_the_order_of_keys(cluster: Any, version: int) -> None:
+async def test_served_apis_are_listed_by_key(cluster: Any, version: int) -> None:
     answer = await cluster.ask(named(), version)
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     listed = [(api.api_key, (api.min_version, api.max_version)) for api in answer.api_keys]
     assert listed == [(int(key), ADVERTISED_BROKER[key]) for key in sorted(SERVED)]
     assert (0, (0, 13)) in listed, "old librdkafka looks for Produce v0"
 
 
-async def test_a_controllers_listener_lists_what_is_served_there(cluster: Any) -> None:
+async def test_controller_listener_lists_the_controller_apis(cluster: Any) -> None:
     answer = await cluster.ask(named(), 4, listener="CONTROLLER")
     listed = {api.api_key for api in answer.api_keys}
     assert listed == {int(key) for key in served_apis(controller=True)}
     assert 3 not in listed
 
 
-async def test_an_unknown_version_is_answered_in_version_0_with_the_entry_to_retry_with(
+async def test_unknown_version_gets_a_v0_response_with_the_supported_range(
     cluster: Any,
 ) -> None:
     raw = await cluster.ask_raw(bytes.fromhex("0012 007f 0000004d ffff 00"))
@@ -41,14 +41,14 @@ async def test_an_unknown_version_is_answered_in_version_0_with_the_entry_to_ret
 @pytest.mark.parametrize(
     ("name", "version"), [("", ""), ("a b", "1"), ("librdkafka", "2.0-"), ("-x", "1"), ("é", "1")]
 )
-async def test_refuses_a_software_name_that_is_none(cluster: Any, name: str, version: str) -> None:
+async def test_malformed_software_name_is_rejected(cluster: Any, name: str, version: str) -> None:
     answer = await cluster.ask(named(name, version), 3)
     assert answer.error_code == ErrorCode.INVALID_REQUEST
     assert answer.api_keys == []
 
 
-async def test_software_names_do_not_exist_before_version_3(cluster: Any) -> None:
-    assert (await cluster.ask(ApiVersionsRequest(), 2)).error_code == 0
+async def test_software_name_is_not_required_before_version_3(cluster: Any) -> None:
+    assert (await cluster.ask(ApiVersionsRequest(), 2)).error_code == ErrorCode.NONE
 
 
 async def test_features_that_start_at_level_0_are_hidden_from_version_3(cluster: Any) -> None:
@@ -60,7 +60,7 @@ async def test_features_that_start_at_level_0_are_hidden_from_version_3(cluster:
     assert ranges["eligible.leader.replicas.version"] == (0, 1)
 
 
-async def test_finalised_features_come_from_the_image_with_its_offset(cluster: Any) -> None:
+async def test_finalized_features_and_their_epoch_come_from_the_image(cluster: Any) -> None:
     cluster.replay(FeatureLevelRecord(name="metadata.version", feature_level=30))
     answer = await cluster.ask(named(), 4)
     finalised = [

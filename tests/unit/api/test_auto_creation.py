@@ -1,4 +1,4 @@
-"""Topics created because a client asked about them."""
+"""Tests of automatic topic creation by Metadata requests."""
 
 import logging
 from typing import Any
@@ -10,48 +10,51 @@ from minikafka.protocol.messages.create_topics import CreatableTopicResult, Crea
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 
-def asking(*names: str, **rest: Any) -> MetadataRequest:
+def metadata_request(*names: str, **rest: Any) -> MetadataRequest:
     return MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], **rest)
 
 
 async def codes(cluster: Any, *names: str) -> list[int]:
-    return [topic.error_code for topic in (await cluster.ask(asking(*names), 9)).topics]
+    return [topic.error_code for topic in (await cluster.ask(metadata_request(*names), 9)).topics]
 
 
-async def test_the_first_answer_is_3_and_soon_the_topic_is_there(make_cluster: Any) -> None:
+async def test_unknown_topic_is_reported_and_then_created(make_cluster: Any) -> None:
     cluster = make_cluster(num_partitions="3")
     cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092")
     assert await codes(cluster, "new") == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     await cluster.settle()
-    answer = await cluster.ask(asking("new"), 9)
-    assert answer.topics[0].error_code == 0
+    answer = await cluster.ask(metadata_request("new"), 9)
+    assert answer.topics[0].error_code == ErrorCode.NONE
     assert len(answer.topics[0].partitions) == 3
 
 
-async def test_a_name_is_asked_for_once_while_it_is_being_created(cluster: Any) -> None:
+async def test_topic_is_requested_once_while_it_is_being_created(cluster: Any) -> None:
     cluster.controller.gate.clear()
-    assert await codes(cluster, "a") == [3]
-    assert await codes(cluster, "a", "b") == [3, 3]
+    assert await codes(cluster, "a") == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    assert await codes(cluster, "a", "b") == [
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ]
     await cluster.settle()
     wanted = [[t.name for t in request.topics] for request, _, _ in cluster.controller.asked]
     assert wanted == [["a"], ["b"]]
     cluster.controller.gate.set()
     await cluster.settle()
-    assert await codes(cluster, "a", "b") == [0, 0]
+    assert await codes(cluster, "a", "b") == [ErrorCode.NONE, ErrorCode.NONE]
 
 
-async def test_neither_the_request_nor_the_broker_may_forbid_it(make_cluster: Any) -> None:
+async def test_request_or_setting_can_disable_auto_creation(make_cluster: Any) -> None:
     cluster = make_cluster()
-    await cluster.ask(asking("a", allow_auto_topic_creation=False), 9)
+    await cluster.ask(metadata_request("a", allow_auto_topic_creation=False), 9)
     forbidding = make_cluster(auto_create_topics_enable="false")
-    await forbidding.ask(asking("a"), 9)
+    await forbidding.ask(metadata_request("a"), 9)
     for one in (cluster, forbidding):
         await one.settle()
         assert one.controller.asked == []
 
 
-async def test_old_clients_cannot_forbid_it(cluster: Any) -> None:
-    await cluster.ask(asking("a"), 3)
+async def test_clients_before_version_4_cannot_disable_auto_creation(cluster: Any) -> None:
+    await cluster.ask(metadata_request("a"), 3)
     await cluster.settle()
     assert "a" in cluster.image.topics
 
@@ -69,13 +72,13 @@ async def test_a_failed_creation_is_tried_again_by_the_next_request(
     ]
     with caplog.at_level(logging.WARNING, "minikafka.api"):
         for _ in range(3):
-            assert await codes(cluster, "a") == [3]
+            assert await codes(cluster, "a") == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
             await cluster.settle()
     assert len(caplog.records) == 2
-    assert await codes(cluster, "a") == [0]
+    assert await codes(cluster, "a") == [ErrorCode.NONE]
 
 
-async def test_kafkas_own_topics_are_created_with_settings_of_their_own(
+async def test_internal_topics_are_created_with_their_dedicated_settings(
     make_cluster: Any,
 ) -> None:
     cluster = make_cluster(
@@ -85,7 +88,7 @@ async def test_kafkas_own_topics_are_created_with_settings_of_their_own(
     )
     cluster.controller.gate.clear()
     names = ("__consumer_offsets", "__transaction_state", "__share_group_state")
-    await cluster.ask(asking(*names), 9)
+    await cluster.ask(metadata_request(*names), 9)
     await cluster.settle()
     ((request, version, client_id),) = cluster.controller.asked
     assert (version, client_id) == (7, "tester")
@@ -133,7 +136,7 @@ async def test_kafkas_own_topics_are_created_with_settings_of_their_own(
     cluster.controller.gate.set()
 
 
-async def test_a_coordinators_topic_that_cannot_be_made_is_told_once_with_its_setting(
+async def test_failed_internal_topic_is_logged_once_with_advice(
     cluster: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     name, code = "__share_group_state", int(ErrorCode.INVALID_REPLICATION_FACTOR)

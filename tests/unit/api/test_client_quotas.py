@@ -1,9 +1,10 @@
-"""DescribeClientQuotas: filters over the quotas in the metadata."""
+"""Tests of the filters of DescribeClientQuotas."""
 
 from typing import Any
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_client_quotas import (
     ComponentData,
     DescribeClientQuotasRequest,
@@ -25,7 +26,7 @@ ENTITIES: dict[str, dict[str, str | None]] = {
 
 @pytest.fixture
 async def limited(cluster: Any) -> Any:
-    """Each entity has a rate of its own, by which the tests know it."""
+    """A cluster in which each entity has a distinct rate, by which the tests identify it."""
     for rate, entity in enumerate(ENTITIES.values(), 1):
         parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()]
         cluster.replay(ClientQuotaRecord(entity=parts, key="rate", value=float(rate)))
@@ -34,7 +35,7 @@ async def limited(cluster: Any) -> Any:
 
 async def describe(cluster: Any, *components: Component, strict: bool = False) -> list[str]:
     answer = await ask(cluster, components, strict=strict)
-    assert (answer.error_code, answer.error_message) == (0, "")
+    assert (answer.error_code, answer.error_message) == (ErrorCode.NONE, "")
     names = list(ENTITIES)
     found = []
     for entry in answer.entries:
@@ -58,7 +59,7 @@ async def ask(
     return await cluster.ask(request, version)
 
 
-async def test_filters_find_what_they_match(limited: Any) -> None:
+async def test_filters_return_the_matching_entities(limited: Any) -> None:
     assert await describe(limited) == sorted(ENTITIES)
     assert await describe(limited, ("user", EXACT, "u")) == ["u", "u with any", "u with c"]
     assert await describe(limited, ("user", DEFAULT, None)) == ["any user"]
@@ -71,7 +72,7 @@ async def test_filters_find_what_they_match(limited: Any) -> None:
     assert await describe(limited, ("user", EXACT, "nobody")) == []
 
 
-async def test_a_strict_filter_wants_nothing_else(limited: Any) -> None:
+async def test_strict_filter_excludes_entities_with_other_components(limited: Any) -> None:
     assert await describe(limited, strict=True) == []
     assert await describe(limited, ("user", EXACT, "u"), strict=True) == ["u"]
     assert await describe(limited, ("user", ANY, None), strict=True) == ["any user", "u"]
@@ -81,38 +82,38 @@ async def test_a_strict_filter_wants_nothing_else(limited: Any) -> None:
 @pytest.mark.parametrize(
     ("components", "code", "text"),
     [
-        ([("group", EXACT, "x")], 35, "Unsupported entity type group"),
-        ([("", EXACT, "x")], 42, "Invalid empty entity type."),
-        ([("user", 3, None)], 42, "Unknown match type 3"),
+        ([("group", EXACT, "x")], ErrorCode.UNSUPPORTED_VERSION, "Unsupported entity type group"),
+        ([("", EXACT, "x")], ErrorCode.INVALID_REQUEST, "Invalid empty entity type."),
+        ([("user", 3, None)], ErrorCode.INVALID_REQUEST, "Unknown match type 3"),
         (
             [("user", EXACT, "u"), ("user", ANY, None)],
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Entity type user cannot appear more than once in the filter.",
         ),
         (
             [("user", ANY, None), ("ip", ANY, None)],
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Invalid entity filter component combination. IP filter component should not be used "
             "with user or clientId filter component.",
         ),
         (
             [("user", EXACT, None)],
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Request specified MATCH_TYPE_EXACT, but set match string to null.",
         ),
         (
             [("user", DEFAULT, "x")],
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.",
         ),
         (
             [("user", ANY, "x")],
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.",
         ),
     ],
 )
-async def test_a_filter_without_sense_is_refused(
+async def test_invalid_filter_is_rejected(
     limited: Any, components: list[Component], code: int, text: str, version: int
 ) -> None:
     answer = await ask(limited, tuple(components), version=version)

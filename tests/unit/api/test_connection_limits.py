@@ -1,4 +1,4 @@
-"""How the settings and quotas of connections reach the network."""
+"""Tests that connection limits and connection quotas reach the network layer."""
 
 import pytest
 
@@ -11,7 +11,7 @@ LISTENERS = "ONE://:0,TWO://:0"
 PROTOCOLS = "ONE:PLAINTEXT,TWO:PLAINTEXT"
 
 
-def test_a_listener_has_limits_of_its_own() -> None:
+def test_listener_can_override_the_connection_limits() -> None:
     values = {
         "listeners": LISTENERS,
         "listener.security.protocol.map": PROTOCOLS,
@@ -26,7 +26,7 @@ def test_a_listener_has_limits_of_its_own() -> None:
     assert limits.inter_broker_listener == "TWO"
 
 
-async def test_hosts_are_found_by_name(caplog: pytest.LogCaptureFixture) -> None:
+async def test_host_names_in_limits_are_resolved(caplog: pytest.LogCaptureFixture) -> None:
     no_name = "x" * 64
     own = {
         "listeners": "PLAINTEXT://127.0.0.1:0",
@@ -42,7 +42,7 @@ async def test_hosts_are_found_by_name(caplog: pytest.LogCaptureFixture) -> None
     listeners.close()
 
 
-async def test_quotas_of_addresses() -> None:
+async def test_ip_quotas_set_connection_rates() -> None:
     settings = BrokerSettings.parse({})
     listeners = Listeners(settings, NodeSecurity(settings))
     rate = {"connection_creation_rate": 5.0}

@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848 by the bytes of their requests."""
+"""Tests of the consumer group APIs (KIP-848) with encoded requests."""
 
 from typing import Any
 
@@ -33,7 +33,7 @@ def ready(bare: Any) -> Any:
 
 async def test_a_member_joins_and_is_described(ready: Any) -> None:
     joined = await ready.ask(heartbeat(), 1)
-    assert (joined.error_code, joined.member_id, joined.member_epoch) == (0, "m", 2)
+    assert (joined.error_code, joined.member_id, joined.member_epoch) == (ErrorCode.NONE, "m", 2)
     assert [each.partitions for each in joined.assignment.topic_partitions] == [[0, 1]]
     wanted = ConsumerGroupDescribeRequest(
         group_ids=["g", "none"], include_authorized_operations=True
@@ -52,35 +52,40 @@ async def test_a_member_joins_and_is_described(ready: Any) -> None:
 @pytest.mark.parametrize(
     ("version", "fields", "code", "reason"),
     [
-        (1, {"member_id": ""}, 42, "MemberId can't be empty."),
-        (1, {"group_id": ""}, 42, "GroupId can't be empty."),
-        (1, {"instance_id": ""}, 42, "InstanceId can't be empty."),
-        (1, {"rack_id": ""}, 42, "RackId can't be empty."),
-        (1, {"member_epoch": -3}, 42, "MemberEpoch is invalid."),
-        (1, {"member_epoch": -2}, 42, "InstanceId can't be null."),
-        (1, {"topic_partitions": None}, 42, "TopicPartitions must be empty when (re-)joining."),
+        (1, {"member_id": ""}, ErrorCode.INVALID_REQUEST, "MemberId can't be empty."),
+        (1, {"group_id": ""}, ErrorCode.INVALID_REQUEST, "GroupId can't be empty."),
+        (1, {"instance_id": ""}, ErrorCode.INVALID_REQUEST, "InstanceId can't be empty."),
+        (1, {"rack_id": ""}, ErrorCode.INVALID_REQUEST, "RackId can't be empty."),
+        (1, {"member_epoch": -3}, ErrorCode.INVALID_REQUEST, "MemberEpoch is invalid."),
+        (1, {"member_epoch": -2}, ErrorCode.INVALID_REQUEST, "InstanceId can't be null."),
+        (
+            1,
+            {"topic_partitions": None},
+            ErrorCode.INVALID_REQUEST,
+            "TopicPartitions must be empty when (re-)joining.",
+        ),
         (
             1,
             {"rebalance_timeout_ms": -1},
-            42,
+            ErrorCode.INVALID_REQUEST,
             "RebalanceTimeoutMs must be provided in first request.",
         ),
         (
             1,
             {"server_assignor": "x"},
-            112,
+            ErrorCode.UNSUPPORTED_ASSIGNOR,
             "ServerAssignor x is not supported. Supported assignors: uniform, range.",
         ),
         (
             1,
             {"subscribed_topic_regex": "(a"},
-            128,
+            ErrorCode.INVALID_REGULAR_EXPRESSION,
             "SubscribedTopicRegex `(a` is not a valid regular expression: missing closing ).",
         ),
-        (1, {"member_epoch": 5}, 69, "Consumer group g not found."),
+        (1, {"member_epoch": 5}, ErrorCode.GROUP_ID_NOT_FOUND, "Consumer group g not found."),
     ],
 )
-async def test_refusals_have_kafkas_words(
+async def test_error_messages_match_kafka(
     ready: Any, version: int, fields: dict[str, Any], code: int, reason: str
 ) -> None:
     refused = await ready.ask(heartbeat(**fields), version)
@@ -89,10 +94,10 @@ async def test_refusals_have_kafkas_words(
 
 async def test_version_0_gets_a_member_id(ready: Any) -> None:
     joined = await ready.ask(heartbeat(member_id=""), 0)
-    assert (joined.error_code, len(joined.member_id)) == (0, 22)
+    assert (joined.error_code, len(joined.member_id)) == (ErrorCode.NONE, 22)
 
 
-async def test_a_cluster_without_the_feature(bare: Any) -> None:
+async def test_requests_fail_without_the_group_version_feature(bare: Any) -> None:
     cluster = make_ready(bare, level=0)
     refused = await cluster.ask(heartbeat(), 1)
     assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
@@ -101,12 +106,12 @@ async def test_a_cluster_without_the_feature(bare: Any) -> None:
     assert described.groups[0].error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_a_broker_that_does_not_offer_the_protocol(make_cluster: Any) -> None:
+async def test_heartbeat_fails_if_the_protocol_is_disabled(make_cluster: Any) -> None:
     cluster = make_ready(make_cluster(group_coordinator_rebalance_protocols="classic"))
     assert (await cluster.ask(heartbeat(), 1)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_revocation_after_a_new_subscription_lingers(ready: Any) -> None:
+async def test_revocation_after_a_subscription_change_is_delayed(ready: Any) -> None:
     epoch = (await ready.ask(heartbeat(), 1)).member_epoch
     request = ConsumerGroupHeartbeatRequest(
         group_id="g", member_id="m", member_epoch=epoch, subscribed_topic_names=["u"]

@@ -1,4 +1,4 @@
-"""Commands that the controller refuses: answered as `getErrorResponse` of Kafka 4.3's requests."""
+"""Tests that the error responses of controller commands match Kafka 4.3's `getErrorResponse`."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,10 +16,10 @@ from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Message
 from minikafka.server.controller_core.commands import COMMANDS
 
-CODE = 41
+CODE = ErrorCode.NOT_CONTROLLER
 GENERIC = "This is not the correct controller for this cluster."
 Expected = Callable[[str | None], Message]
-"""The response to an error with this text; None: with no other than its code has."""
+"""Builds the expected error response for a message. None means the error's default message."""
 
 REFUSED: list[tuple[Message, Expected]] = [
     (
@@ -125,7 +125,9 @@ REFUSED: list[tuple[Message, Expected]] = [
 
 
 @pytest.mark.parametrize(("request_", "expected"), REFUSED, ids=lambda v: type(v).__name__)
-async def test_each_element_is_told(cluster: Any, request_: Message, expected: Expected) -> None:
+async def test_error_is_reported_for_each_item(
+    cluster: Any, request_: Message, expected: Expected
+) -> None:
     newest = request_.versions[1]
     for text in ("Some text", None):
         cluster.controller.answers.append(KafkaError(ErrorCode.NOT_CONTROLLER, text or ""))
@@ -133,6 +135,6 @@ async def test_each_element_is_told(cluster: Any, request_: Message, expected: E
 
 
 @pytest.mark.parametrize("key", COMMANDS)
-def test_every_response_has_a_place_for_the_error(key: ApiKey) -> None:
+def test_every_command_response_can_report_an_error(key: ApiKey) -> None:
     has_error_code = any(field.name == "error_code" for field in fields_of(response_class(key)))
     assert has_error_code or COMMANDS[key].refusal is not None

@@ -1,4 +1,4 @@
-"""How long Metadata lists a broker after it was fenced."""
+"""Tests of how long Metadata responses list a broker after it was fenced."""
 
 import asyncio
 import socket
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
@@ -39,31 +40,33 @@ async def listed_s(cluster: Any, listener: socket.socket, **registration: Any) -
     started = now()
     depart(cluster, listener, **registration)
     assert (await cluster.ask(DescribeClusterRequest(), 0)).brokers == []
-    async with asyncio.timeout(30):
-        while await is_listed(cluster):
-            await cluster.settle()
+    await eventually(lambda: is_listed(cluster), lambda listed: not listed, interval_s=0.001)
     return now() - started
 
 
-async def test_a_killed_broker_for_a_session(make_cluster: Any, listener: socket.socket) -> None:
+async def test_killed_broker_is_listed_for_a_session_timeout(
+    make_cluster: Any, listener: socket.socket
+) -> None:
     cluster = make_cluster(broker_session_timeout_ms="100", broker_heartbeat_interval_ms="10")
     assert await listed_s(cluster, listener) > 0.09
 
 
-async def test_a_stopped_broker_for_two_heartbeats(
+async def test_stopped_broker_is_listed_for_two_heartbeats(
     make_cluster: Any, listener: socket.socket
 ) -> None:
     cluster = make_cluster(broker_session_timeout_ms="600000", broker_heartbeat_interval_ms="50")
     assert await listed_s(cluster, listener, in_controlled_shutdown=True) > 0.09
 
 
-async def test_a_stalled_broker_not_for_a_second_session(
+async def test_stalled_broker_gets_no_grace_period(
     make_cluster: Any, listener: socket.socket
 ) -> None:
     listener.listen()
     assert await listed_s(make_cluster(broker_session_timeout_ms="600000"), listener) < 600
 
 
-async def test_not_at_all_without_transactions(bare: Any, listener: socket.socket) -> None:
+async def test_there_is_no_grace_period_without_transactions(
+    bare: Any, listener: socket.socket
+) -> None:
     depart(bare, listener)
     assert not await is_listed(bare)

@@ -1,7 +1,8 @@
-"""DescribeProducers: the producer state of the leader's log."""
+"""Tests of the DescribeProducers handler."""
 
 from typing import Any
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_producers import DescribeProducersRequest, TopicRequest
 
 
@@ -50,15 +51,22 @@ async def test_partitions_that_are_not_led_here_are_refused(cluster: Any) -> Non
     cluster.add_topic("elsewhere", replicas=(2,))
     cluster.add_topic("followed", replicas=(2, 1))
     (unknown,) = await describe(cluster, "orders", 9)
-    assert (unknown.error_code, unknown.error_message) == (3, None)
-    assert (await describe(cluster, "elsewhere", 0))[0].error_code == 6
-    assert (await describe(cluster, "followed", 0))[0].error_code == 6
+    assert (unknown.error_code, unknown.error_message) == (
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        None,
+    )
+    assert (await describe(cluster, "elsewhere", 0))[
+        0
+    ].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert (await describe(cluster, "followed", 0))[
+        0
+    ].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-async def test_a_topic_that_cannot_be_is_told_with_a_reason(cluster: Any) -> None:
+async def test_unknown_and_illegal_topics_get_an_error_message(cluster: Any) -> None:
     (unknown,) = await describe(cluster, "nope", 0)
-    assert unknown.error_code == 3
+    assert unknown.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert unknown.error_message == "This server does not host this topic-partition."
     (illegal,) = await describe(cluster, "a b", 0)
-    assert illegal.error_code == 17
+    assert illegal.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     assert "one or more characters" in illegal.error_message

@@ -1,9 +1,10 @@
-"""DescribeUserScramCredentials: who has credentials, and never which."""
+"""Tests of the DescribeUserScramCredentials handler."""
 
 from typing import Any
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsRequest,
     UserName,
@@ -32,7 +33,7 @@ async def users(cluster: Any) -> Any:
 async def describe(cluster: Any, users: list[str] | None) -> dict[str, Any]:
     asked = None if users is None else [UserName(name=name) for name in users]
     answer = await cluster.ask(DescribeUserScramCredentialsRequest(users=asked), 0)
-    assert (answer.error_code, answer.error_message) == (0, "")
+    assert (answer.error_code, answer.error_message) == (ErrorCode.NONE, "")
     return {
         result.user: [(info.mechanism, info.iterations) for info in result.credential_infos]
         or (result.error_code, result.error_message)
@@ -41,7 +42,7 @@ async def describe(cluster: Any, users: list[str] | None) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("everybody", [None, []])
-async def test_nobody_named_means_everybody(users: Any, everybody: list[str] | None) -> None:
+async def test_empty_user_list_selects_all_users(users: Any, everybody: list[str] | None) -> None:
     assert await describe(users, everybody) == {
         "al": [(1, 4096), (2, 8192)],
         "bo": [(2, 5000)],
@@ -51,9 +52,12 @@ async def test_nobody_named_means_everybody(users: Any, everybody: list[str] | N
 async def test_users_are_described_by_name(users: Any) -> None:
     assert await describe(users, ["bo", "zz", "al", "al"]) == {
         "bo": [(2, 5000)],
-        "zz": (91, "Attempt to describe a user credential that does not exist: zz"),
+        "zz": (
+            ErrorCode.RESOURCE_NOT_FOUND,
+            "Attempt to describe a user credential that does not exist: zz",
+        ),
         "al": (
-            92,
+            ErrorCode.DUPLICATE_RESOURCE,
             "Cannot describe SCRAM credentials for the same user twice in a single request: al",
         ),
     }

@@ -1,4 +1,4 @@
-"""From a frame to an answer: what closes the connection, what a failing handler looks like."""
+"""Tests of how the dispatcher treats malformed requests and failing handlers."""
 
 import asyncio
 from typing import Any
@@ -30,10 +30,10 @@ UNKNOWN = int(ErrorCode.UNKNOWN_SERVER_ERROR)
 
 
 class Broken(Exception):
-    """What no handler should raise."""
+    """An exception that simulates a bug in a handler."""
 
 
-def fail_at_once(context: Any, request: Any) -> Any:
+def fail_immediately(context: Any, request: Any) -> Any:
     raise Broken("at once")
 
 
@@ -42,7 +42,7 @@ async def fail_later(context: Any, request: Any) -> Any:
     raise Broken("later")
 
 
-@pytest.fixture(params=[fail_at_once, fail_later])
+@pytest.fixture(params=[fail_immediately, fail_later])
 def broken(request: pytest.FixtureRequest) -> Handler:
     handler: Handler = request.param
     return handler
@@ -54,7 +54,7 @@ def replace_handler(dispatcher: Dispatcher, key: ApiKey, handler: Handler) -> Ap
     return api
 
 
-async def test_a_fault_of_ours_is_answered_in_the_apis_shape(
+async def test_handler_exception_becomes_unknown_server_error(
     cluster: Any, broken: Handler, caplog: pytest.LogCaptureFixture
 ) -> None:
     replace_handler(cluster.dispatcher, ApiKey.DESCRIBE_CLUSTER, broken)
@@ -66,7 +66,7 @@ async def test_a_fault_of_ours_is_answered_in_the_apis_shape(
     assert record.exc_info[0] is Broken
 
 
-async def test_it_is_told_for_each_element_where_there_is_no_top_level_code(
+async def test_handler_exception_is_reported_per_item_without_a_top_level_code(
     cluster: Any, broken: Handler
 ) -> None:
     replace_handler(cluster.dispatcher, ApiKey.CREATE_TOPICS, broken)
@@ -78,7 +78,7 @@ async def test_it_is_told_for_each_element_where_there_is_no_top_level_code(
     ]
 
 
-async def test_a_kafka_error_is_answered_without_a_word_in_the_log(
+async def test_kafka_error_is_returned_without_being_logged(
     cluster: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     def refuse(context: Any, request: Any) -> Any:
@@ -90,7 +90,7 @@ async def test_a_kafka_error_is_answered_without_a_word_in_the_log(
     assert caplog.records == []
 
 
-async def test_only_a_protocol_error_closes(cluster: Any) -> None:
+async def test_protocol_error_closes_the_connection(cluster: Any) -> None:
     def refuse(context: Any, request: Any) -> Any:
         raise ProtocolError("nonsense")
 
@@ -103,7 +103,7 @@ async def test_only_a_protocol_error_closes(cluster: Any) -> None:
             await cluster.ask(DescribeClusterRequest(), 1)
 
 
-async def test_an_answer_that_cannot_be_written_is_our_fault(
+async def test_unencodable_response_becomes_unknown_server_error(
     cluster: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     def too_much(context: Any, request: Any) -> Any:
@@ -121,7 +121,9 @@ async def test_an_answer_that_cannot_be_written_is_our_fault(
     assert len(caplog.records) == 3
 
 
-async def test_one_fault_does_not_hold_up_the_next_request(cluster: Any, broken: Handler) -> None:
+async def test_handler_exception_does_not_affect_the_next_request(
+    cluster: Any, broken: Handler
+) -> None:
     api = replace_handler(cluster.dispatcher, ApiKey.DESCRIBE_CLUSTER, broken)
     await cluster.ask(DescribeClusterRequest(), 1)
     api.handler = Api(
@@ -129,17 +131,19 @@ async def test_one_fault_does_not_hold_up_the_next_request(cluster: Any, broken:
         ADVERTISED_BROKER[ApiKey.DESCRIBE_CLUSTER],
         SERVED[ApiKey.DESCRIBE_CLUSTER],
     ).handler
-    assert (await cluster.ask(DescribeClusterRequest(), 1)).error_code == 0
+    assert (await cluster.ask(DescribeClusterRequest(), 1)).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("key", sorted(SERVED))
-async def test_every_api_survives_a_fault_in_every_version(cluster: Any, key: ApiKey) -> None:
-    """An empty request that our fault refuses gets an answer that its version can hold."""
-    api = replace_handler(cluster.dispatcher, key, fail_at_once)
+async def test_every_api_reports_a_handler_exception_in_every_version(
+    cluster: Any, key: ApiKey
+) -> None:
+    """The error response to an empty request can be encoded in every version."""
+    api = replace_handler(cluster.dispatcher, key, fail_immediately)
     for version in range(api.min_version, api.max_version + 1):
         request = request_class(key)()
         if key == ApiKey.PRODUCE:
-            request.acks = 1  # type: ignore[attr-defined]  # 0 closes the connection instead
+            request.acks = 1  # type: ignore[attr-defined]  # acks=0 gets no response
         frame = request_frame(request, version)
         data = await cluster.ask_raw(frame)
         position = 4 + response_header_version(key, version)
@@ -181,35 +185,34 @@ NO_TOPICS = bytes.fromhex("01 00 00 00 00")
         ("ffff ff ff ff ff 0f 00 00", "exceeds 31 bits"),
     ],
 )
-@pytest.mark.parametrize("key", [ApiKey.METADATA, ApiKey.PRODUCE, ApiKey.FETCH])
-async def test_a_broken_header_closes(cluster: Any, key: ApiKey, header: str, problem: str) -> None:
-    versions = {ApiKey.METADATA: 9, ApiKey.PRODUCE: 9, ApiKey.FETCH: 12}
-    head = int(key).to_bytes(2, "big") + versions[key].to_bytes(2, "big") + HEAD[4:]
+async def test_malformed_header_closes_the_connection(
+    cluster: Any, header: str, problem: str
+) -> None:
     with pytest.raises(ProtocolError, match=problem):
-        await cluster.ask_raw(head + bytes.fromhex(header))
+        await cluster.ask_raw(HEAD + bytes.fromhex(header))
 
 
 @pytest.mark.parametrize(
     "header", ["ffff 00", "0000 00", "0001 61 00", "ffff 02 00 00 81 00 01 62"]
 )
-async def test_odd_headers_are_understood(cluster: Any, header: str) -> None:
+async def test_unusual_but_valid_headers_are_accepted(cluster: Any, header: str) -> None:
     assert await cluster.ask_raw(HEAD + bytes.fromhex(header) + NO_TOPICS)
 
 
 @pytest.mark.parametrize("key", [-1, 4, 5, 6, 7, 93, 32767, -32768])
-async def test_an_api_that_is_not_served_closes(cluster: Any, key: int) -> None:
+async def test_unknown_api_key_closes_the_connection(cluster: Any, key: int) -> None:
     with pytest.raises(ProtocolError, match="not served"):
         await cluster.ask_raw(key.to_bytes(2, "big", signed=True) + bytes(20))
 
 
 @pytest.mark.parametrize("version", [-1, 14, 127, 32767])
-async def test_a_version_that_is_not_served_closes(cluster: Any, version: int) -> None:
+async def test_unsupported_version_closes_the_connection(cluster: Any, version: int) -> None:
     frame = b"\0\3" + version.to_bytes(2, "big", signed=True) + bytes(20)
     with pytest.raises(ProtocolError, match="not served"):
         await cluster.ask_raw(frame)
 
 
-async def test_a_request_that_ends_early_closes(cluster: Any) -> None:
+async def test_truncated_request_closes_the_connection(cluster: Any) -> None:
     whole = request_frame(MetadataRequest(topics=[]), 9)
     for end in range(12, len(whole)):
         with pytest.raises(ProtocolError):

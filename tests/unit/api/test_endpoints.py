@@ -1,4 +1,4 @@
-"""Which address of a broker a client is told."""
+"""Tests of which broker address is advertised to a client."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ async def brokers(cluster: Any, listener: str, local: tuple[str, int]) -> dict[i
     return {broker.node_id: (broker.host, broker.port) for broker in answer.brokers}
 
 
-async def test_a_client_is_told_the_listener_it_came_by(make_cluster: Any) -> None:
+async def test_client_gets_the_addresses_of_its_listener(make_cluster: Any) -> None:
     cluster = make_cluster(
         listeners=f"INSIDE://10.0.0.1:9092,OUTSIDE://1.2.3.4:9192,{CONTROLLER}",
         listener_security_protocol_map="INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -28,7 +28,7 @@ async def test_a_client_is_told_the_listener_it_came_by(make_cluster: Any) -> No
 
 
 @pytest.mark.parametrize("host", ["", "0.0.0.0", "[::]"])
-async def test_a_listener_without_a_host_is_told_as_the_client_found_it(
+async def test_listener_without_a_host_advertises_the_local_address(
     make_cluster: Any, host: str
 ) -> None:
     cluster = make_cluster(listeners=f"PLAINTEXT://{host}:9092,{CONTROLLER}")
@@ -49,10 +49,10 @@ async def test_a_listener_without_a_host_is_told_as_the_client_found_it(
     )
 
 
-async def test_what_is_advertised_is_told_to_everybody(make_cluster: Any) -> None:
+async def test_advertised_listener_overrides_the_local_address(make_cluster: Any) -> None:
     cluster = make_cluster(
         listeners=f"PLAINTEXT://:9092,{CONTROLLER}", advertised_listeners="PLAINTEXT://kafka:19092"
     )
     cluster.add_broker(1, "PLAINTEXT://kafka:19092")
-    told = await brokers(cluster, "PLAINTEXT", ("127.0.0.1", 9092))
-    assert told == {1: ("kafka", 19092)}
+    reported = await brokers(cluster, "PLAINTEXT", ("127.0.0.1", 9092))
+    assert reported == {1: ("kafka", 19092)}

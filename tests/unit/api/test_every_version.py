@@ -1,4 +1,4 @@
-"""Each API in each advertised version: handled and refused, its answer can be written."""
+"""Tests that every API's normal and error responses can be encoded in every version."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from minikafka.server.api.served_apis import SERVED
 from minikafka.server.dispatch.dispatcher import Dispatcher
 from minikafka.server.dispatch.handlers import Api
 
-# Their answers have tests of their own.
+# The responses of these APIs are tested elsewhere.
 ELSEWHERE = {
     *(ApiKey.PRODUCE, ApiKey.FETCH),
     *(ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS),
@@ -27,14 +27,16 @@ CASES = [
 
 
 @pytest.mark.parametrize(("key", "version"), CASES)
-async def test_a_request_of_defaults_is_answered(cluster: Any, key: ApiKey, version: int) -> None:
+async def test_request_with_default_values_gets_a_response(
+    cluster: Any, key: ApiKey, version: int
+) -> None:
     cluster.controller.answers.append(KafkaError(ErrorCode.REQUEST_TIMED_OUT))
     answer = await cluster.ask(request_of(key, version), version)
     assert type(answer) is response_class(key)
 
 
 @pytest.mark.parametrize(("key", "version"), CASES)
-async def test_a_refused_request_says_so_for_each_element(
+async def test_error_response_reports_the_error_for_every_item(
     cluster: Any, key: ApiKey, version: int
 ) -> None:
     request = request_of(key, version)
@@ -49,7 +51,7 @@ async def test_a_refused_request_says_so_for_each_element(
 
 
 class Context:
-    """The part of a request's context that a refusal looks at."""
+    """A stub with the context attributes that error response builders use."""
 
     def __init__(self, dispatcher: Dispatcher, api_key: ApiKey, version: int) -> None:
         self.services = dispatcher.services

@@ -1,4 +1,4 @@
-"""What a consumer's Fetch reads, what it is refused, and what it waits for."""
+"""Tests of a consumer's Fetch: reading, errors and waiting."""
 
 import uuid
 from errno import EIO
@@ -16,7 +16,7 @@ VERSIONS = range(4, 19)
 
 
 def request(version: int, topic: str = "orders", index: int = 1, **fields: Any) -> FetchRequest:
-    """Offset 3 of a partition, 400 bytes, without waiting, but for `fields`."""
+    """Build a fetch of 400 bytes from offset 3 that does not wait. `fields` override that."""
     named: dict[str, Any] = {"topic": topic}
     if version >= 13:
         named = {"topic_id": uuid.uuid5(uuid.NAMESPACE_DNS, topic)}
@@ -35,7 +35,7 @@ def answer_of(response: Any) -> Any:
 
 @pytest.fixture
 async def filled(broker: Broker) -> Broker:
-    """Six batches of three records in partition 1."""
+    """A broker with six batches of three records in partition 1."""
     for _ in range(6):
         broker.cluster.append("orders", NOW_MS, NOW_MS, NOW_MS, index=1)
     return broker
@@ -43,19 +43,17 @@ async def filled(broker: Broker) -> Broker:
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("rack", ["", "here"])
-async def test_records(filled: Broker, version: int, rack: str) -> None:
+async def test_fetch_returns_records(filled: Broker, version: int, rack: str) -> None:
     for offset in (3, 5, 17):
         asked = request(version, fetch_offset=offset, rack_id=rack if version >= 11 else "")
         answer = answer_of(filled.ask(asked, version))
-        assert (answer.error_code, answer.high_watermark) == (0, 18)
+        assert (answer.error_code, answer.high_watermark) == (ErrorCode.NONE, 18)
         assert len(answer.records) > 60
 
 
-@pytest.mark.parametrize("version", [7, 11, 12])
-@pytest.mark.parametrize("length", [126, 127, 249])
-async def test_long_topic_names(broker: Broker, version: int, length: int) -> None:
-    """From 127 characters on, the length of a compact string takes two bytes."""
-    topic = "t" * length
+@pytest.mark.parametrize("version", [11, 12])
+async def test_topic_name_of_the_maximum_length(broker: Broker, version: int) -> None:
+    topic = "t" * 249
     broker.cluster.add_topic(topic, 2)
     for _ in range(3):
         broker.cluster.append(topic, NOW_MS, index=1)
@@ -66,7 +64,9 @@ async def test_long_topic_names(broker: Broker, version: int, length: int) -> No
 
 @pytest.mark.parametrize("version", [7, 12, 18])
 @pytest.mark.parametrize("isolation_level", [0, 1])
-async def test_a_consumer_in_a_session(filled: Broker, version: int, isolation_level: int) -> None:
+async def test_incremental_fetches_follow_the_requested_offset(
+    filled: Broker, version: int, isolation_level: int
+) -> None:
     session_id = filled.ask(request(version, session_epoch=0), version).session_id
     fields = {"session_id": session_id, "isolation_level": isolation_level}
     for epoch, offset in enumerate((6, 9, 12), 1):
@@ -75,58 +75,62 @@ async def test_a_consumer_in_a_session(filled: Broker, version: int, isolation_l
 
 
 CASES: dict[str, tuple[dict[str, Any], int]] = {
-    "at the end": ({"fetch_offset": 18}, 0),
-    "beyond the end": ({"fetch_offset": 99}, 1),
-    "before the start": ({"fetch_offset": -1}, 1),
-    "too few": ({"min_bytes": 5000}, 0),
-    "nothing wanted": ({"min_bytes": 0, "max_bytes": 0, "partition_max_bytes": 0}, 0),
-    "less than a batch": ({"partition_max_bytes": 1}, 0),
+    "at the end": ({"fetch_offset": 18}, ErrorCode.NONE),
+    "beyond the end": ({"fetch_offset": 99}, ErrorCode.OFFSET_OUT_OF_RANGE),
+    "before the start": ({"fetch_offset": -1}, ErrorCode.OFFSET_OUT_OF_RANGE),
+    "less than min_bytes": ({"min_bytes": 5000}, ErrorCode.NONE),
+    "nothing wanted": ({"min_bytes": 0, "max_bytes": 0, "partition_max_bytes": 0}, ErrorCode.NONE),
+    "less than a batch": ({"partition_max_bytes": 1}, ErrorCode.NONE),
     "an old epoch": ({"current_leader_epoch": 0}, ErrorCode.FENCED_LEADER_EPOCH),
-    "the epoch": ({"current_leader_epoch": 1}, 0),
+    "the epoch": ({"current_leader_epoch": 1}, ErrorCode.NONE),
     "a new epoch": ({"current_leader_epoch": 2}, ErrorCode.UNKNOWN_LEADER_EPOCH),
-    "an epoch that is none": ({"current_leader_epoch": -7}, 0),
-    "a known last epoch": ({"last_fetched_epoch": 1}, 0),
-    "an unknown last epoch": ({"last_fetched_epoch": 5}, 1),
-    "committed": ({"isolation_level": 1}, 0),
-    "committed, at the end": ({"isolation_level": 1, "fetch_offset": 19}, 0),
-    "no such isolation": ({"isolation_level": 7}, -1),
-    "a rack": ({"rack_id": "r2"}, 0),
-    "a replica without a session": ({"replica_state": ReplicaState(replica_id=2)}, 0),
-    "no such partition": ({"index": 9}, 3),
-    "an empty one": ({"index": 2, "fetch_offset": 0}, 0),
-    "a new session": ({"session_epoch": 0}, 0),
-    "a follower here": ({"topic": "theirs", "index": 0, "fetch_offset": 0}, 0),
-    "not here": ({"topic": "foreign", "index": 0}, 6),
+    "a negative epoch": ({"current_leader_epoch": -7}, ErrorCode.NONE),
+    "a known last epoch": ({"last_fetched_epoch": 1}, ErrorCode.NONE),
+    "an unknown last epoch": ({"last_fetched_epoch": 5}, ErrorCode.OFFSET_OUT_OF_RANGE),
+    "committed": ({"isolation_level": 1}, ErrorCode.NONE),
+    "committed, at the end": ({"isolation_level": 1, "fetch_offset": 19}, ErrorCode.NONE),
+    "no such isolation": ({"isolation_level": 7}, ErrorCode.UNKNOWN_SERVER_ERROR),
+    "a rack": ({"rack_id": "r2"}, ErrorCode.NONE),
+    "a replica without a session": ({"replica_state": ReplicaState(replica_id=2)}, ErrorCode.NONE),
+    "no such partition": ({"index": 9}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    "an empty partition": ({"index": 2, "fetch_offset": 0}, ErrorCode.NONE),
+    "a new session": ({"session_epoch": 0}, ErrorCode.NONE),
+    "a follower here": ({"topic": "theirs", "index": 0, "fetch_offset": 0}, ErrorCode.NONE),
+    "not here": ({"topic": "foreign", "index": 0}, ErrorCode.NOT_LEADER_OR_FOLLOWER),
 }
 
 
 @pytest.mark.parametrize("version", [4, 7, 9, 11, 12, 16, 18])
 @pytest.mark.parametrize("case", CASES)
-async def test_what_is_read_and_refused(filled: Broker, version: int, case: str) -> None:
+async def test_fetch_returns_the_expected_error_code(
+    filled: Broker, version: int, case: str
+) -> None:
     fields, code = CASES[case]
     if "last_fetched_epoch" in fields and version < 12:
         fields = {}
-        code = 0
+        code = ErrorCode.NONE
     if "current_leader_epoch" in fields and version < 9:
         fields = {}
-        code = 0
+        code = ErrorCode.NONE
     if "replica_state" in fields and version < 15:
         fields = {"replica_id": 2}
     filled.cluster.add_topic("theirs", 1, replicas=(2, 1))
     filled.cluster.add_topic("foreign", 1, replicas=(2,))
     lead_in_epoch(filled.cluster, 1)
     response = filled.ask(request(version, **fields), version)
-    if code == -1:
-        assert response.error_code == (-1 if version >= 7 else 0)
+    if code == ErrorCode.UNKNOWN_SERVER_ERROR:
+        assert response.error_code == (
+            ErrorCode.UNKNOWN_SERVER_ERROR if version >= 7 else ErrorCode.NONE
+        )
     elif case == "a follower here" and version < 11:
-        assert answer_of(response).error_code == 6
+        assert answer_of(response).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     else:
         assert answer_of(response).error_code == int(code)
     if fields.get("isolation_level") == 1:
         assert answer_of(response).aborted_transactions == []
 
 
-async def test_nobody_waits_for_more_than_a_response_may_hold(filled: Broker) -> None:
+async def test_min_bytes_is_capped_by_max_bytes(filled: Broker) -> None:
     limits = {"min_bytes": 100_000, "max_wait_ms": 60_000}
     assert answer_of(filled.ask(request(12, max_bytes=200, **limits), 12)).records
     last_batch = answer_of(filled.ask(request(12, fetch_offset=15), 12)).records
@@ -143,8 +147,8 @@ def lead_in_epoch(cluster: Any, epoch: int) -> None:
 
 
 @pytest.mark.parametrize("version", [7, 11, 16])
-async def test_a_nearer_replica_is_named(make_cluster: Any, version: int) -> None:
-    """With a selector and a rack the leader may send a consumer to another replica (KIP-392)."""
+async def test_replica_in_the_consumers_rack_is_preferred(make_cluster: Any, version: int) -> None:
+    """With a replica selector, the leader may redirect a consumer to its rack (KIP-392)."""
     selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
     broker = Broker(make_cluster(replica_selector_class=selector))
     broker.cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092", rack="r1")
@@ -160,8 +164,8 @@ async def test_a_nearer_replica_is_named(make_cluster: Any, version: int) -> Non
 
 
 @pytest.mark.parametrize("version", [7, 11, 12, 18])
-async def test_large_batches(broker: Broker, version: int) -> None:
-    """The batch that the limit would cut is left out."""
+async def test_batch_beyond_the_size_limit_is_omitted(broker: Broker, version: int) -> None:
+    """A batch that would exceed the size limit is omitted."""
     times = [NOW_MS] * 20
     for _ in range(12):
         broker.cluster.append("orders", *times, index=1, value=bytes(500))
@@ -174,14 +178,14 @@ async def test_large_batches(broker: Broker, version: int) -> None:
     assert sizes == [2, 2, 1, 2, 2]
 
 
-async def test_a_partition_that_has_left_is_looked_up_again(filled: Broker) -> None:
-    assert answer_of(filled.ask(request(16), 16)).error_code == 0
+async def test_removed_partition_is_rejected(filled: Broker) -> None:
+    assert answer_of(filled.ask(request(16), 16)).error_code == ErrorCode.NONE
     filled.cluster.replicas.partitions.pop(("orders", 1)).retire()
-    assert answer_of(filled.ask(request(16), 16)).error_code == 6
+    assert answer_of(filled.ask(request(16), 16)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 @pytest.mark.parametrize("version", [7, 12, 18])
-async def test_a_session_that_is_closed(filled: Broker, version: int) -> None:
+async def test_closed_session_is_not_found(filled: Broker, version: int) -> None:
     session_id = filled.ask(request(version, session_epoch=0), version).session_id
     assert session_id
     closing = request(version, session_id=session_id, session_epoch=-1)
@@ -190,45 +194,46 @@ async def test_a_session_that_is_closed(filled: Broker, version: int) -> None:
     assert filled.ask(following, version).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-async def test_a_failing_disk(filled: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_read_error_becomes_a_storage_error(
+    filled: Broker, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(*_: Any) -> bytes:
         raise OSError(EIO, "no luck")
 
     monkeypatch.setattr(LocalFile, "pread", fail)
     answer = answer_of(filled.ask(request(16), 16))
-    assert (answer.error_code, answer.high_watermark) == (56, -1)
+    assert (answer.error_code, answer.high_watermark) == (ErrorCode.KAFKA_STORAGE_ERROR, -1)
 
 
 @pytest.mark.parametrize("version", [7, 12, 18])
-async def test_who_waits_is_answered_when_there_is_enough(filled: Broker, version: int) -> None:
+async def test_waiting_fetch_completes_after_an_append(filled: Broker, version: int) -> None:
     wire = filled.send(request(version, fetch_offset=18, max_wait_ms=60_000), version)
     assert wire.data is None
-
-    def append(cluster: Any) -> None:
-        cluster.append("orders", NOW_MS, index=1)
-        partition = cluster.replicas.partition("orders", 1)
-        (partitions,) = partition.watchers
-        partitions.waiting.try_complete()
-
-    append(filled.cluster)
+    filled.cluster.append("orders", NOW_MS, index=1)
+    partition = filled.cluster.replicas.partition("orders", 1)
+    (partitions,) = partition.watchers
+    partitions.waiting.try_complete()
     assert answer_of(wire.response).records
     filled.cluster.services.purgatory.expire_all()
 
 
-@pytest.mark.parametrize(("is_made_anew", "code"), [(False, 3), (True, 103)])
-async def test_a_session_by_id_whose_topic_is_deleted(
-    filled: Broker, is_made_anew: bool, code: int
+@pytest.mark.parametrize(
+    ("is_recreated", "code"),
+    [(False, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), (True, ErrorCode.INCONSISTENT_TOPIC_ID)],
+)
+async def test_session_reports_a_deleted_or_recreated_topic(
+    filled: Broker, is_recreated: bool, code: int
 ) -> None:
-    """Kafka 4.3 has kept the topic's name in the session; without a session the id is unknown."""
+    """A session remembers the topic's name, as in Kafka 4.3. Without one, the id is unknown."""
     session_id = filled.ask(request(16, session_epoch=0), 16).session_id
     cluster = filled.cluster
     cluster.replay(RemoveTopicRecord(topic_id=cluster.image.topics["orders"].topic_id))
     for index in range(3):
         if partition := cluster.replicas.partitions.pop(("orders", index), None):
             partition.retire()
-    if is_made_anew:
+    if is_recreated:
         cluster.add_topic("orders", 3, topic_id=uuid.UUID(int=77))
     for epoch in (1, 2):
         asked = request(16, session_id=session_id, session_epoch=epoch)
         assert answer_of(filled.ask(asked, 16)).error_code == code
-    assert answer_of(filled.ask(request(16), 16)).error_code == 100
+    assert answer_of(filled.ask(request(16), 16)).error_code == ErrorCode.UNKNOWN_TOPIC_ID

@@ -1,4 +1,4 @@
-"""Groups by the bytes of their requests: one broker, a real log of __consumer_offsets."""
+"""Tests of the classic group and offset APIs with encoded requests and a real offsets log."""
 
 import uuid
 from typing import Any
@@ -36,11 +36,11 @@ from minikafka.protocol.messages.offset_fetch import (
 from minikafka.protocol.messages.sync_group import SyncGroupRequest
 
 OFFSETS = "__consumer_offsets"
-STRANGE_ID = uuid.UUID(int=1 << 100)
+UNKNOWN_ID = uuid.UUID(int=1 << 100)
 
 
 def commit(**fields: Any) -> OffsetCommitRequest:
-    """A commit of partition 0 of topic `t` by nobody's member."""
+    """Build a standalone consumer's commit for partition 0 of topic `t`."""
     partition = OffsetCommitRequestPartition(
         partition_index=fields.pop("partition", 0),
         committed_offset=fields.pop("offset", 5),
@@ -61,7 +61,7 @@ async def committing(cluster: Any, version: int, **fields: Any) -> ErrorCode:
 
 @pytest.fixture
 def ready(cluster: Any) -> Any:
-    """A cluster with topic `t` of two partitions, and a coordinator."""
+    """A cluster with a running group coordinator and a topic `t` of two partitions."""
     cluster.add_topic("t", 2)
     cluster.add_topic(OFFSETS, 3)
     cluster.services.groups.start()
@@ -72,13 +72,13 @@ def ready(cluster: Any) -> Any:
     "request_class",
     [JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, LeaveGroupRequest, OffsetDeleteRequest],
 )
-async def test_a_group_has_a_name(cluster: Any, request_class: Any) -> None:
-    """Also where there is no coordinator yet."""
+async def test_empty_group_id_is_rejected(cluster: Any, request_class: Any) -> None:
+    """The group id is validated even before a coordinator exists."""
     response = await cluster.ask(request_class(group_id=""), 0)
     assert response.error_code == ErrorCode.INVALID_GROUP_ID
 
 
-async def test_who_asks_first_creates_the_offsets_topic(cluster: Any) -> None:
+async def test_first_find_coordinator_creates_the_offsets_topic(cluster: Any) -> None:
     first = await cluster.ask(FindCoordinatorRequest(coordinator_keys=["g"]), 4)
     (found,) = first.coordinators
     assert found.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -88,16 +88,16 @@ async def test_who_asks_first_creates_the_offsets_topic(cluster: Any) -> None:
     assert [topic.name for topic in created.topics] == [OFFSETS]
     await cluster.settle()
     (found,) = (await cluster.ask(FindCoordinatorRequest(coordinator_keys=["g"]), 4)).coordinators
-    assert (found.error_code, found.node_id, found.port) == (0, 1, 9092)
+    assert (found.error_code, found.node_id, found.port) == (ErrorCode.NONE, 1, 9092)
 
 
 @pytest.mark.parametrize(("version", "message"), [(0, ""), (1, "NONE"), (3, "NONE")])
-async def test_one_coordinator(ready: Any, version: int, message: str) -> None:
+async def test_find_coordinator_with_a_single_key(ready: Any, version: int, message: str) -> None:
     found = await ready.ask(FindCoordinatorRequest(key="g"), version)
-    assert (found.error_code, found.error_message, found.node_id) == (0, message, 1)
+    assert (found.error_code, found.error_message, found.node_id) == (ErrorCode.NONE, message, 1)
 
 
-async def test_keys_of_a_strange_type_are_refused(ready: Any) -> None:
+async def test_unknown_key_type_and_malformed_share_key_are_rejected(ready: Any) -> None:
     request = FindCoordinatorRequest(coordinator_keys=["g"], key_type=7)
     (found,) = (await ready.ask(request, 4)).coordinators
     assert found.error_code == ErrorCode.INVALID_REQUEST
@@ -107,12 +107,12 @@ async def test_keys_of_a_strange_type_are_refused(ready: Any) -> None:
     assert found.error_code == ErrorCode.INVALID_REQUEST
 
 
-async def test_without_a_topic_there_is_no_coordinator(cluster: Any) -> None:
+async def test_coordinator_is_unavailable_without_the_offsets_topic(cluster: Any) -> None:
     response = await cluster.ask(HeartbeatRequest(group_id="g", member_id="m"), 4)
     assert response.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
 
 
-async def test_a_group_that_is_led_elsewhere(cluster: Any) -> None:
+async def test_request_to_the_wrong_broker_gets_not_coordinator(cluster: Any) -> None:
     cluster.add_topic(OFFSETS, 1, replicas=(2,))
     response = await cluster.ask(HeartbeatRequest(group_id="g", member_id="m"), 4)
     assert response.error_code == ErrorCode.NOT_COORDINATOR
@@ -128,7 +128,7 @@ async def test_a_group_that_is_led_elsewhere(cluster: Any) -> None:
         (8, {"metadata": "x" * 4097}, ErrorCode.OFFSET_METADATA_TOO_LARGE),
         (8, {"topic": "no"}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
         (8, {"partition": 9}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
-        (10, {"topic_id": STRANGE_ID}, ErrorCode.UNKNOWN_TOPIC_ID),
+        (10, {"topic_id": UNKNOWN_ID}, ErrorCode.UNKNOWN_TOPIC_ID),
         (
             9,
             {"generation_id_or_member_epoch": 3, "member_id": "m"},
@@ -142,11 +142,13 @@ async def test_a_group_that_is_led_elsewhere(cluster: Any) -> None:
         (3, {"retention_time_ms": 1000}, ErrorCode.NONE),
     ],
 )
-async def test_a_commit(ready: Any, version: int, fields: dict[str, Any], code: ErrorCode) -> None:
+async def test_commit_returns_the_expected_error_code(
+    ready: Any, version: int, fields: dict[str, Any], code: ErrorCode
+) -> None:
     assert await committing(ready, version, **fields) is code
 
 
-async def test_offsets_come_back_by_name_and_by_id(ready: Any) -> None:
+async def test_offsets_can_be_fetched_by_topic_name_and_id(ready: Any) -> None:
     topic_id = ready.image.topics["t"].topic_id
     assert await committing(ready, 10, topic_id=topic_id, offset=7) is ErrorCode.NONE
     by_name = OffsetFetchRequest(
@@ -158,7 +160,7 @@ async def test_offsets_come_back_by_name_and_by_id(ready: Any) -> None:
         assert [p.metadata for p in topic.partitions] == ["m", ""]
     wanted = [
         OffsetFetchRequestTopics(topic_id=topic_id, partition_indexes=[0]),
-        OffsetFetchRequestTopics(topic_id=STRANGE_ID, partition_indexes=[0]),
+        OffsetFetchRequestTopics(topic_id=UNKNOWN_ID, partition_indexes=[0]),
     ]
     by_id = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=wanted)])
     (group,) = (await ready.ask(by_id, 10)).groups
@@ -166,10 +168,10 @@ async def test_offsets_come_back_by_name_and_by_id(ready: Any) -> None:
         topic.topic_id: (topic.partitions[0].committed_offset, topic.partitions[0].error_code)
         for topic in group.topics
     }
-    assert found == {topic_id: (7, 0), STRANGE_ID: (-1, ErrorCode.UNKNOWN_TOPIC_ID)}
+    assert found == {topic_id: (7, 0), UNKNOWN_ID: (-1, ErrorCode.UNKNOWN_TOPIC_ID)}
 
 
-async def test_several_groups_and_all_their_topics(ready: Any) -> None:
+async def test_all_offsets_of_several_groups_can_be_fetched(ready: Any) -> None:
     await committing(ready, 9, group_id="one", offset=1)
     await committing(ready, 9, group_id="two", offset=2, partition=1)
     names = ("one", "two", "never heard of")
@@ -177,7 +179,7 @@ async def test_several_groups_and_all_their_topics(ready: Any) -> None:
         groups=[OffsetFetchRequestGroup(group_id=name, topics=None) for name in names]
     )
     groups = (await ready.ask(request, 9)).groups
-    told = {
+    reported = {
         group.group_id: [
             (topic.name, p.partition_index, p.committed_offset)
             for topic in group.topics
@@ -185,10 +187,10 @@ async def test_several_groups_and_all_their_topics(ready: Any) -> None:
         ]
         for group in groups
     }
-    assert told == {"one": [("t", 0, 1)], "two": [("t", 1, 2)], "never heard of": []}
+    assert reported == {"one": [("t", 0, 1)], "two": [("t", 1, 2)], "never heard of": []}
 
 
-async def test_offsets_are_deleted_and_groups_as_well(ready: Any) -> None:
+async def test_offsets_and_groups_can_be_deleted(ready: Any) -> None:
     await committing(ready, 9)
     partitions = [OffsetDeleteRequestPartition(partition_index=index) for index in (0, 9)]
     request = OffsetDeleteRequest(
@@ -209,7 +211,7 @@ async def test_offsets_are_deleted_and_groups_as_well(ready: Any) -> None:
     assert (await ready.ask(request, 0)).error_code == ErrorCode.GROUP_ID_NOT_FOUND
 
 
-async def test_listing_filters_in_any_case(ready: Any) -> None:
+async def test_list_groups_filters_ignore_case(ready: Any) -> None:
     await committing(ready, 9, group_id="one")
     await committing(ready, 9, group_id="two")
 
@@ -227,21 +229,21 @@ async def test_listing_filters_in_any_case(ready: Any) -> None:
 async def test_an_unknown_group_is_dead(ready: Any) -> None:
     request = DescribeGroupsRequest(groups=["no"])
     (older,) = (await ready.ask(request, 5)).groups
-    assert (older.error_code, older.group_state) == (0, "Dead")
+    assert (older.error_code, older.group_state) == (ErrorCode.NONE, "Dead")
     (newer,) = (await ready.ask(request, 6)).groups
     assert (newer.error_code, newer.group_state) == (ErrorCode.GROUP_ID_NOT_FOUND, "Dead")
     assert newer.error_message == "Group no not found."
 
 
-async def test_a_sync_of_v5_names_its_protocol(ready: Any) -> None:
+async def test_sync_group_v5_requires_a_protocol(ready: Any) -> None:
     request = SyncGroupRequest(group_id="g", member_id="m")
     assert (await ready.ask(request, 5)).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     assert (await ready.ask(request, 3)).error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
 @pytest.mark.parametrize("version", [3, 9])
-async def test_a_member_id_that_no_response_could_hold(ready: Any, version: int) -> None:
-    """It begins with the client's id, which may itself be as long as a string can be."""
+async def test_join_fails_if_the_member_id_would_be_too_long(ready: Any, version: int) -> None:
+    """A member id starts with the client id, which can already have the maximum string length."""
     request = JoinGroupRequest(
         group_id="g",
         session_timeout_ms=10_000,

@@ -1,4 +1,4 @@
-"""InitProducerId, and the blocks of ids behind it."""
+"""Tests of InitProducerId and of the allocation of producer id blocks."""
 
 from typing import Any
 
@@ -21,21 +21,21 @@ async def started(cluster: Any) -> Any:
 
 
 @pytest.mark.parametrize("version", range(6))
-async def test_each_producer_gets_an_id_of_its_own(started: Any, version: int) -> None:
+async def test_each_producer_gets_a_unique_id(started: Any, version: int) -> None:
     ids = []
     for _ in range(3):
         answer = await started.ask(idempotent(), version)
-        assert (answer.error_code, answer.producer_epoch) == (0, 0)
+        assert (answer.error_code, answer.producer_epoch) == (ErrorCode.NONE, 0)
         ids.append(answer.producer_id)
     assert ids == [0, 1, 2]
 
 
-async def test_what_the_producer_had_before_is_not_looked_at(started: Any) -> None:
+async def test_previous_id_of_an_idempotent_producer_is_ignored(started: Any) -> None:
     answer = await started.ask(idempotent(producer_id=500, producer_epoch=3), 4)
-    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (0, 0, 0)
+    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (ErrorCode.NONE, 0, 0)
 
 
-async def test_producers_wait_while_the_first_block_is_on_its_way(cluster: Any) -> None:
+async def test_producers_must_retry_until_the_first_block_arrives(cluster: Any) -> None:
     cluster.controller.gate.clear()
     for _ in range(2):
         answer = await cluster.ask(idempotent(), 4)
@@ -47,7 +47,7 @@ async def test_producers_wait_while_the_first_block_is_on_its_way(cluster: Any) 
     assert (await cluster.ask(idempotent(), 4)).producer_id == 0
 
 
-async def test_the_broker_asks_in_its_present_epoch(started: Any) -> None:
+async def test_block_is_requested_with_the_current_broker_epoch(started: Any) -> None:
     ((request, version, _),) = started.controller.asked
     assert (request.broker_id, request.broker_epoch, version) == (
         1,
@@ -56,7 +56,7 @@ async def test_the_broker_asks_in_its_present_epoch(started: Any) -> None:
     )
 
 
-async def test_the_next_block_is_fetched_before_the_present_one_ends(started: Any) -> None:
+async def test_next_block_is_prefetched(started: Any) -> None:
     source = started.services.producer_ids
     ids = []
     for _ in range(2500):
@@ -88,16 +88,28 @@ async def test_a_failed_allocation_is_tried_again(cluster: Any) -> None:
 @pytest.mark.parametrize(
     ("fields", "code"),
     [
-        ({"transactional_id": None, "producer_id": 5}, 42),
-        ({"transactional_id": None, "producer_epoch": 0}, 42),
-        ({"transactional_id": "", "transaction_timeout_ms": 1000}, 42),
-        ({"transactional_id": "t", "transaction_timeout_ms": 0, "producer_id": 5}, 42),
-        ({"transactional_id": "t", "transaction_timeout_ms": 0}, 50),
-        ({"transactional_id": "t", "transaction_timeout_ms": 900_001}, 50),
-        ({"transactional_id": "t", "transaction_timeout_ms": 900_000}, 15),
+        ({"transactional_id": None, "producer_id": 5}, ErrorCode.INVALID_REQUEST),
+        ({"transactional_id": None, "producer_epoch": 0}, ErrorCode.INVALID_REQUEST),
+        ({"transactional_id": "", "transaction_timeout_ms": 1000}, ErrorCode.INVALID_REQUEST),
+        (
+            {"transactional_id": "t", "transaction_timeout_ms": 0, "producer_id": 5},
+            ErrorCode.INVALID_REQUEST,
+        ),
+        (
+            {"transactional_id": "t", "transaction_timeout_ms": 0},
+            ErrorCode.INVALID_TRANSACTION_TIMEOUT,
+        ),
+        (
+            {"transactional_id": "t", "transaction_timeout_ms": 900_001},
+            ErrorCode.INVALID_TRANSACTION_TIMEOUT,
+        ),
+        (
+            {"transactional_id": "t", "transaction_timeout_ms": 900_000},
+            ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        ),
     ],
 )
-async def test_arguments_are_checked_before_the_coordinator_is_missed(
+async def test_arguments_are_validated_before_the_coordinator_lookup(
     started: Any, fields: dict[str, Any], code: int
 ) -> None:
     answer = await started.ask(InitProducerIdRequest(**fields), 4)

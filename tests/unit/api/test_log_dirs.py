@@ -1,4 +1,4 @@
-"""DescribeLogDirs and AlterReplicaLogDirs on real log directories."""
+"""Tests of DescribeLogDirs and AlterReplicaLogDirs with real log directories."""
 
 from pathlib import Path
 from random import Random
@@ -7,6 +7,7 @@ from uuid import UUID
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -28,8 +29,8 @@ DIRECTORY_ID = UUID(int=4711)
 
 
 @pytest.fixture
-async def two(make_cluster: Any, tmp_path: Path) -> Any:
-    """A broker with two directories: `orders` lies in the first, the other one has failed."""
+async def two_directories(make_cluster: Any, tmp_path: Path) -> Any:
+    """A broker with two log directories. The first contains `orders`, and the second has failed."""
     paths = [str(tmp_path / name) for name in ("disk1", "disk2")]
     cluster = make_cluster(log_dirs=",".join(paths))
     cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092")
@@ -75,72 +76,87 @@ def partitions(result: Any) -> list[tuple[str, int, int, int, bool]]:
 
 
 @pytest.mark.parametrize("version", range(1, 6))
-async def test_directories_are_described_with_what_lies_in_them(two: Any, version: int) -> None:
-    answer = await two.ask(DescribeLogDirsRequest(topics=None), version)
+async def test_directories_are_described_with_their_partitions(
+    two_directories: Any, version: int
+) -> None:
+    answer = await two_directories.ask(DescribeLogDirsRequest(topics=None), version)
     first, second = answer.results
-    assert (first.error_code, first.log_dir) == (0, two.paths[0])
-    size = two.replicas.log_manager.online_directories[0].logs["orders", 1].segments.size_bytes
+    assert (first.error_code, first.log_dir) == (ErrorCode.NONE, two_directories.paths[0])
+    size = (
+        two_directories.replicas.log_manager.online_directories[0]
+        .logs["orders", 1]
+        .segments.size_bytes
+    )
     assert size > 100
     assert partitions(first) == [("orders", 0, 0, 0, False), ("orders", 1, size, 0, False)]
     if version >= 4:
         assert first.total_bytes > first.usable_bytes > 0
-    assert (second.error_code, second.log_dir, second.topics) == (56, two.paths[1], [])
+    assert (second.error_code, second.log_dir, second.topics) == (
+        ErrorCode.KAFKA_STORAGE_ERROR,
+        two_directories.paths[1],
+        [],
+    )
 
 
-async def test_only_what_is_asked_for_is_described(two: Any) -> None:
-    answer = await two.ask(named(orders=[1, 7], nope=[0], elsewhere=[0]), 5)
+async def test_only_requested_partitions_are_described(two_directories: Any) -> None:
+    answer = await two_directories.ask(named(orders=[1, 7], nope=[0], elsewhere=[0]), 5)
     assert [p[:2] for p in partitions(answer.results[0])] == [("orders", 1)]
-    answer = await two.ask(named(), 5)
+    answer = await two_directories.ask(named(), 5)
     assert partitions(answer.results[0]) == []
 
 
-async def test_a_cordoned_directory_is_told(two: Any) -> None:
+async def test_cordoned_directory_is_reported(two_directories: Any) -> None:
     request = DescribeLogDirsRequest(topics=None)
-    assert not (await two.ask(request, 5)).results[0].is_cordoned
-    epoch = two.image.brokers[1].epoch
-    two.replay(
+    assert not (await two_directories.ask(request, 5)).results[0].is_cordoned
+    epoch = two_directories.image.brokers[1].epoch
+    two_directories.replay(
         BrokerRegistrationChangeRecord(
             broker_id=1, broker_epoch=epoch, cordoned_log_dirs=[DIRECTORY_ID]
         )
     )
-    assert (await two.ask(request, 5)).results[0].is_cordoned
+    assert (await two_directories.ask(request, 5)).results[0].is_cordoned
 
 
 @pytest.mark.parametrize("version", [1, 2])
-async def test_what_cannot_be_moved_is_refused(two: Any, version: int) -> None:
+async def test_invalid_moves_are_rejected(two_directories: Any, version: int) -> None:
     async def move(path: str, topic: str = "orders", index: int = 0) -> int:
         wanted = AlterReplicaLogDirTopic(name=topic, partitions=[index])
         request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=path, topics=[wanted])])
-        (result,) = (await two.ask(request, version)).results
+        (result,) = (await two_directories.ask(request, version)).results
         (answered,) = result.partitions
         assert (result.topic_name, answered.partition_index) == (topic, index)
         code: int = answered.error_code
         return code
 
-    home, failed = two.paths
-    assert await move(home) == 0
-    assert await move("/nowhere") == 57
-    assert await move("/nowhere", "nope") == 57
-    assert await move(failed) == 56
-    assert await move(home, "nope") == 3
-    assert await move(home, "orders", 9) == 3
-    assert await move(home, "elsewhere") == 6
-    del two.replicas.log_manager.online_directories[0].logs["orders", 1]
-    assert await move(home, "orders", 1) == 56, "a log may be in the directory that has failed"
-    two.replicas.log_manager.reconfigure(
-        two.replicas.settings.with_dynamic({}, {"cordoned.log.dirs": "*"})
+    home, failed = two_directories.paths
+    assert await move(home) == ErrorCode.NONE
+    assert await move("/nowhere") == ErrorCode.LOG_DIR_NOT_FOUND
+    assert await move("/nowhere", "nope") == ErrorCode.LOG_DIR_NOT_FOUND
+    assert await move(failed) == ErrorCode.KAFKA_STORAGE_ERROR
+    assert await move(home, "nope") == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    assert await move(home, "orders", 9) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    assert await move(home, "elsewhere") == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    del two_directories.replicas.log_manager.online_directories[0].logs["orders", 1]
+    assert await move(home, "orders", 1) == ErrorCode.KAFKA_STORAGE_ERROR, (
+        "a log may be in the directory that has failed"
     )
-    assert await move(home, "nope") == 39
+    two_directories.replicas.log_manager.reconfigure(
+        two_directories.replicas.settings.with_dynamic({}, {"cordoned.log.dirs": "*"})
+    )
+    assert await move(home, "nope") == ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-async def test_the_last_directory_named_for_a_replica_counts(two: Any) -> None:
+async def test_last_directory_for_a_replica_is_used(two_directories: Any) -> None:
     wanted = AlterReplicaLogDirTopic(name="orders", partitions=[0, 1])
     only_one = AlterReplicaLogDirTopic(name="orders", partitions=[1])
     request = AlterReplicaLogDirsRequest(
         dirs=[
-            AlterReplicaLogDir(path=two.paths[0], topics=[wanted]),
+            AlterReplicaLogDir(path=two_directories.paths[0], topics=[wanted]),
             AlterReplicaLogDir(path="/nowhere", topics=[only_one]),
         ]
     )
-    (result,) = (await two.ask(request, 2)).results
-    assert [(p.partition_index, p.error_code) for p in result.partitions] == [(0, 0), (1, 57)]
+    (result,) = (await two_directories.ask(request, 2)).results
+    assert [(p.partition_index, p.error_code) for p in result.partitions] == [
+        (0, ErrorCode.NONE),
+        (1, ErrorCode.LOG_DIR_NOT_FOUND),
+    ]

@@ -1,4 +1,4 @@
-"""Metadata: brokers, topics and leaders as a client of one listener is told them."""
+"""Tests of the brokers, topics and leaders that Metadata reports to a client."""
 
 import uuid
 from typing import Any
@@ -14,7 +14,7 @@ ALL_VERSIONS = range(14)
 NOT_REQUESTED = -(2**31)
 
 
-def asking(*names: str | None, **rest: Any) -> MetadataRequest:
+def metadata_request(*names: str | None, **rest: Any) -> MetadataRequest:
     return MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], **rest)
 
 
@@ -25,14 +25,14 @@ def by_id(*topic_ids: uuid.UUID) -> MetadataRequest:
 
 
 @pytest.mark.parametrize("version", ALL_VERSIONS)
-async def test_tells_brokers_and_leaders_in_every_version(cluster: Any, version: int) -> None:
+async def test_brokers_and_leaders_are_listed_in_every_version(cluster: Any, version: int) -> None:
     topic_id = cluster.add_topic("gold", partitions=2)
-    answer = await cluster.ask(asking("gold"), version)
+    answer = await cluster.ask(metadata_request("gold"), version)
     assert [(b.node_id, b.host, b.port) for b in answer.brokers] == [(1, "127.0.0.1", 9092)]
     assert answer.controller_id == (1 if version >= 1 else -1)
     assert answer.cluster_id == ("G9pOVcrcTuKIrxnu_FpNhg" if version >= 2 else None)
     (topic,) = answer.topics
-    assert (topic.error_code, topic.name) == (0, "gold")
+    assert (topic.error_code, topic.name) == (ErrorCode.NONE, "gold")
     assert topic.topic_id == (topic_id if version >= 10 else ZERO_UUID)
     assert [
         (p.error_code, p.partition_index, p.leader_id, p.leader_epoch, p.replica_nodes, p.isr_nodes)
@@ -42,7 +42,7 @@ async def test_tells_brokers_and_leaders_in_every_version(cluster: Any, version:
 
 
 @pytest.mark.parametrize("version", ALL_VERSIONS)
-async def test_all_topics_is_an_empty_list_at_first_and_null_ever_since(
+async def test_all_topics_are_selected_by_an_empty_list_in_v0_and_null_later(
     cluster: Any, version: int
 ) -> None:
     cluster.add_topic("a")
@@ -54,23 +54,27 @@ async def test_all_topics_is_an_empty_list_at_first_and_null_ever_since(
         assert {topic.name for topic in null.topics} == {"a", "b"}
 
 
-async def test_unknown_names_stand_behind_known_ones_and_names_count_once(cluster: Any) -> None:
+async def test_unknown_topics_follow_known_ones_without_duplicates(cluster: Any) -> None:
     cluster.add_topic("a")
     cluster.add_topic("b")
-    request = asking("b", "nope", "a", "b", "nope", allow_auto_topic_creation=False)
+    request = metadata_request("b", "nope", "a", "b", "nope", allow_auto_topic_creation=False)
     answer = await cluster.ask(request, 9)
-    assert [(t.name, t.error_code) for t in answer.topics] == [("b", 0), ("a", 0), ("nope", 3)]
+    assert [(t.name, t.error_code) for t in answer.topics] == [
+        ("b", ErrorCode.NONE),
+        ("a", ErrorCode.NONE),
+        ("nope", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    ]
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a/b", "ö", "x" * 250])
-async def test_illegal_names_are_told_so_and_never_created(cluster: Any, name: str) -> None:
-    answer = await cluster.ask(asking(name), 9)
+async def test_illegal_names_are_rejected_and_not_created(cluster: Any, name: str) -> None:
+    answer = await cluster.ask(metadata_request(name), 9)
     assert answer.topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     await cluster.settle()
     assert cluster.controller.asked == []
 
 
-async def test_topics_by_id_leave_names_out_of_sight(cluster: Any) -> None:
+async def test_names_are_ignored_if_any_topic_is_requested_by_id(cluster: Any) -> None:
     topic_id = cluster.add_topic("a")
     cluster.add_topic("b")
     unknown = uuid.UUID(int=99)
@@ -85,7 +89,7 @@ async def test_topics_by_id_leave_names_out_of_sight(cluster: Any) -> None:
 
 @pytest.mark.parametrize("version", [10, 11])
 async def test_ids_and_nulls_are_refused_before_version_12(cluster: Any, version: int) -> None:
-    for request in (by_id(uuid.UUID(int=9)), asking(None)):
+    for request in (by_id(uuid.UUID(int=9)), metadata_request(None)):
         answer = await cluster.ask(request, version)
         assert answer.brokers == []
         assert (answer.cluster_id, answer.controller_id) == (None, -1)
@@ -93,14 +97,14 @@ async def test_ids_and_nulls_are_refused_before_version_12(cluster: Any, version
 
 
 async def test_a_topic_with_neither_name_nor_id_fails_as_it_does_in_kafka(cluster: Any) -> None:
-    answer = await cluster.ask(asking(None), 13)
+    answer = await cluster.ask(metadata_request(None), 13)
     assert answer.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert answer.topics[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
-async def test_authorized_operations_are_told_when_asked(cluster: Any) -> None:
+async def test_authorized_operations_are_included_on_request(cluster: Any) -> None:
     cluster.add_topic("a")
-    request = asking(
+    request = metadata_request(
         "a",
         "nope",
         allow_auto_topic_creation=False,
@@ -114,39 +118,48 @@ async def test_authorized_operations_are_told_when_asked(cluster: Any) -> None:
 
 async def test_internal_topics_are_marked_even_while_they_do_not_exist(cluster: Any) -> None:
     cluster.add_topic("__consumer_offsets")
-    request = asking("__consumer_offsets", "__transaction_state", allow_auto_topic_creation=False)
+    request = metadata_request(
+        "__consumer_offsets", "__transaction_state", allow_auto_topic_creation=False
+    )
     answer = await cluster.ask(request, 9)
     assert [topic.is_internal for topic in answer.topics] == [True, True]
 
 
-async def test_a_partition_without_a_leader_is_listed_with_error_5(cluster: Any) -> None:
+async def test_partition_without_a_leader_reports_leader_not_available(cluster: Any) -> None:
     topic_id = cluster.add_topic("a")
     cluster.replay(PartitionChangeRecord(partition_id=0, topic_id=topic_id, leader=-1, isr=[]))
-    (partition,) = (await cluster.ask(asking("a"), 13)).topics[0].partitions
+    (partition,) = (await cluster.ask(metadata_request("a"), 13)).topics[0].partitions
     assert partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE
     assert (partition.leader_id, partition.leader_epoch, partition.isr_nodes) == (-1, 1, [])
 
 
-@pytest.mark.parametrize(("version", "code"), [(5, 5), (6, 72), (13, 72)])
-async def test_a_leader_without_the_clients_listener_is_none(
+@pytest.mark.parametrize(
+    ("version", "code"),
+    [
+        (5, ErrorCode.LEADER_NOT_AVAILABLE),
+        (6, ErrorCode.LISTENER_NOT_FOUND),
+        (13, ErrorCode.LISTENER_NOT_FOUND),
+    ],
+)
+async def test_leader_without_the_clients_listener_is_unavailable(
     cluster: Any, version: int, code: int
 ) -> None:
     cluster.add_broker(2, "OTHER://far:9099")
     cluster.add_topic("a", replicas=(2, 1))
-    answer = await cluster.ask(asking("a"), version)
+    answer = await cluster.ask(metadata_request("a"), version)
     assert [broker.node_id for broker in answer.brokers] == [1]
     (partition,) = answer.topics[0].partitions
     assert (partition.error_code, partition.leader_id) == (code, -1)
     assert partition.offline_replicas == [2]
 
 
-async def test_version_0_sees_only_replicas_that_are_there(cluster: Any) -> None:
+async def test_version_0_lists_only_reachable_replicas(cluster: Any) -> None:
     cluster.add_topic("a", replicas=(1, 3))
-    (partition,) = (await cluster.ask(asking("a"), 0)).topics[0].partitions
+    (partition,) = (await cluster.ask(metadata_request("a"), 0)).topics[0].partitions
     assert partition.error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     assert (partition.replica_nodes, partition.isr_nodes) == ([1], [1])
-    (partition,) = (await cluster.ask(asking("a"), 5)).topics[0].partitions
-    assert (partition.error_code, partition.replica_nodes) == (0, [1, 3])
+    (partition,) = (await cluster.ask(metadata_request("a"), 5)).topics[0].partitions
+    assert (partition.error_code, partition.replica_nodes) == (ErrorCode.NONE, [1, 3])
     assert partition.offline_replicas == [3]
 
 
@@ -154,13 +167,13 @@ async def test_fenced_brokers_are_not_listed_and_their_replicas_are_offline(clus
     cluster.add_broker(2, "PLAINTEXT://b:9092", fenced=True, rack="r2")
     cluster.add_broker(3, "PLAINTEXT://c:9092", rack="r3")
     cluster.add_topic("a", replicas=(1, 2, 3))
-    answer = await cluster.ask(asking("a"), 9)
+    answer = await cluster.ask(metadata_request("a"), 9)
     assert [(b.node_id, b.host, b.rack) for b in answer.brokers] == [
         (1, "127.0.0.1", None),
         (3, "c", "r3"),
     ]
     assert answer.topics[0].partitions[0].offline_replicas == [2]
-    seen = {(await cluster.ask(asking("a"), 9)).controller_id for _ in range(50)}
+    seen = {(await cluster.ask(metadata_request("a"), 9)).controller_id for _ in range(50)}
     assert seen == {1, 3}, "any broker that is alive forwards to the controller"
 
 
@@ -169,10 +182,10 @@ async def test_replicas_in_a_failed_directory_are_offline(cluster: Any) -> None:
     for broker_id in (2, 3, 4, 5):
         cluster.add_broker(broker_id, f"PLAINTEXT://h{broker_id}:9092", log_dirs=[good])
     cluster.add_topic("a", replicas=(2, 3, 4, 5), directories=[good, bad, lost, ZERO_UUID])
-    (partition,) = (await cluster.ask(asking("a"), 9)).topics[0].partitions
+    (partition,) = (await cluster.ask(metadata_request("a"), 9)).topics[0].partitions
     assert partition.offline_replicas == [3, 4]
 
 
-async def test_no_broker_at_all_is_an_honest_answer(bare: Any) -> None:
+async def test_cluster_without_brokers_returns_an_empty_response(bare: Any) -> None:
     answer = await bare.ask(MetadataRequest(topics=None), 13)
     assert (answer.brokers, answer.controller_id, answer.topics) == ([], -1, [])

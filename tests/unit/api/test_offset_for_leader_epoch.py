@@ -1,9 +1,10 @@
-"""OffsetForLeaderEpoch: where epochs ended."""
+"""Tests of the OffsetForLeaderEpoch handler."""
 
 from typing import Any
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
@@ -15,7 +16,7 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 async def ends(
     cluster: Any, *epochs: int, version: int = 4, index: int = 0, current: int = -1
 ) -> list[tuple[int, int, int]]:
-    """(error code, leader epoch, end offset) for each epoch asked for."""
+    """Return the error code, leader epoch and end offset for each requested epoch."""
     request = OffsetForLeaderEpochRequest(
         replica_id=-1,
         topics=[
@@ -41,7 +42,7 @@ def next_epoch(cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("version", range(2, 5))
-async def test_the_present_epoch_ends_at_the_end_of_the_log(cluster: Any, version: int) -> None:
+async def test_current_epoch_ends_at_the_log_end_offset(cluster: Any, version: int) -> None:
     cluster.add_topic("a")
     assert await ends(cluster, 0, version=version) == [(0, 0, 0)]
     cluster.append("a", 1, 2, 3)
@@ -63,12 +64,12 @@ async def test_earlier_epochs_end_where_the_next_one_begins(cluster: Any) -> Non
     ]
 
 
-async def test_who_may_not_be_asked(cluster: Any) -> None:
+async def test_unknown_partition_wrong_epoch_and_non_leader_are_rejected(cluster: Any) -> None:
     cluster.add_topic("a")
-    assert await ends(cluster, 0, index=9) == [(3, -1, -1)]
-    assert await ends(cluster, 0, current=4) == [(75, -1, -1)]
+    assert await ends(cluster, 0, index=9) == [(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1, -1)]
+    assert await ends(cluster, 0, current=4) == [(ErrorCode.UNKNOWN_LEADER_EPOCH, -1, -1)]
     next_epoch(cluster)
-    assert await ends(cluster, 0, current=0) == [(74, -1, -1)]
+    assert await ends(cluster, 0, current=0) == [(ErrorCode.FENCED_LEADER_EPOCH, -1, -1)]
     topic_id = cluster.image.topics["a"].topic_id
     cluster.replay(PartitionChangeRecord(partition_id=0, topic_id=topic_id, leader=-1))
-    assert await ends(cluster, 0) == [(6, -1, -1)]
+    assert await ends(cluster, 0) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1, -1)]

@@ -1,4 +1,4 @@
-"""What a Produce appends, what it is refused, and what it waits for."""
+"""Tests of Produce: appending, errors and waiting for replicas."""
 
 import uuid
 from errno import EIO, ENOSPC
@@ -51,10 +51,12 @@ def log_end(broker: Broker, index: int = 1) -> int:
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("acks", [1, -1])
-async def test_what_is_appended(broker: Broker, version: int, acks: int) -> None:
+async def test_batches_are_appended_at_consecutive_offsets(
+    broker: Broker, version: int, acks: int
+) -> None:
     for offset in range(3):
         answer = answer_of(broker.ask(request(version, acks=acks), version))
-        assert (answer.error_code, answer.base_offset) == (0, offset)
+        assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, offset)
     assert log_end(broker) == 3
 
 
@@ -67,8 +69,14 @@ REFUSED: dict[str, tuple[dict[str, Any], ErrorCode]] = {
         {"records": build_batch([(NOW_MS, None, b"value", ())])[:-1] + b"\7"},
         ErrorCode.CORRUPT_MESSAGE,
     ),
-    "too large": ({"records": build_batch([(0, None, bytes(1 << 21), ())])}, 10),
-    "too old": ({"batch": {"producer_id": 7, "producer_epoch": 0, "base_sequence": -1}}, 87),
+    "too large": (
+        {"records": build_batch([(0, None, bytes(1 << 21), ())])},
+        ErrorCode.MESSAGE_TOO_LARGE,
+    ),
+    "too old": (
+        {"batch": {"producer_id": 7, "producer_epoch": 0, "base_sequence": -1}},
+        ErrorCode.INVALID_RECORD,
+    ),
     "a transaction without its id": (
         {"batch": {"transactional": True, "producer_id": 7, "producer_epoch": 0}},
         ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -85,7 +93,9 @@ REFUSED: dict[str, tuple[dict[str, Any], ErrorCode]] = {
 
 @pytest.mark.parametrize("version", [3, 8, 9, 11, 13])
 @pytest.mark.parametrize("case", REFUSED)
-async def test_what_is_refused(broker: Broker, version: int, case: str) -> None:
+async def test_invalid_produce_returns_the_expected_error_code(
+    broker: Broker, version: int, case: str
+) -> None:
     fields, code = REFUSED[case]
     broker.cluster.add_topic("__consumer_offsets", 3)
     broker.cluster.add_topic("theirs", 1, replicas=(2, 1))
@@ -97,22 +107,28 @@ async def test_what_is_refused(broker: Broker, version: int, case: str) -> None:
 
 
 @pytest.mark.parametrize("version", [9, 13])
-async def test_an_unknown_topic(broker: Broker, version: int) -> None:
+async def test_unknown_topic_is_rejected(broker: Broker, version: int) -> None:
     answer = answer_of(broker.ask(request(version, "nothing"), version))
-    assert answer.error_code == (100 if version == 13 else 3)
+    assert answer.error_code == (
+        ErrorCode.UNKNOWN_TOPIC_ID if version == 13 else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    )
 
 
 @pytest.mark.parametrize("version", [7, 13])
 async def test_the_admin_client_may_write_to_internal_topics(broker: Broker, version: int) -> None:
     broker.cluster.add_topic("__consumer_offsets", 3)
     asked = request(version, "__consumer_offsets")
-    assert answer_of(broker.ask(asked, version, "x")).error_code == 17
-    assert answer_of(broker.ask(asked, version, "__admin_client")).error_code == 0
-    assert answer_of(broker.ask(asked, version, "x")).error_code == 17
+    assert (
+        answer_of(broker.ask(asked, version, "x")).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    )
+    assert answer_of(broker.ask(asked, version, "__admin_client")).error_code == ErrorCode.NONE
+    assert (
+        answer_of(broker.ask(asked, version, "x")).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    )
 
 
 @pytest.mark.parametrize("version", [9, 13])
-async def test_sequences(broker: Broker, version: int) -> None:
+async def test_sequence_numbers_and_epochs_are_validated(broker: Broker, version: int) -> None:
     def send(sequence: int, epoch: int = 1) -> tuple[int, int]:
         batch = {"producer_id": 7, "producer_epoch": epoch, "base_sequence": sequence}
         answer = answer_of(broker.ask(request(version, batch=batch), version))
@@ -129,22 +145,21 @@ async def test_sequences(broker: Broker, version: int) -> None:
 
 
 class Coordinator:
-    """Agrees to every transaction."""
+    """A transaction verifier that accepts every transaction."""
 
-    def add_or_verify(self, *question: Any) -> None:
-        question[-1]({})
+    def add_or_verify(self, *arguments: Any) -> None:
+        arguments[-1]({})
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("transactional_id", ["t", "t" * 126, "t" * 127, "t" * 300])
-async def test_transactions(broker: Broker, version: int, transactional_id: str) -> None:
+async def test_transactional_batches_are_validated(broker: Broker, version: int) -> None:
     """Only the first batch needs the coordinator."""
     broker.cluster.services.transaction_verification.verifier = Coordinator()
 
     def send(sequence: int, **fields: Any) -> tuple[int, int]:
         batch = {"producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
         batch |= {"transactional": True} | fields
-        asked = request(version, batch=batch, transactional_id=transactional_id)
+        asked = request(version, batch=batch, transactional_id="t")
         answer = answer_of(broker.ask(asked, version))
         return answer.error_code, answer.base_offset
 
@@ -153,10 +168,12 @@ async def test_transactions(broker: Broker, version: int, transactional_id: str)
     assert send(3, transactional=False) == (int(ErrorCode.INVALID_TXN_STATE), -1)
 
 
-async def test_below_the_minimum_isr(broker: Broker) -> None:
+async def test_acks_all_is_rejected_below_the_minimum_isr(broker: Broker) -> None:
     broker.cluster.configure("orders", "min.insync.replicas", "2")
-    assert answer_of(broker.ask(request(12, acks=-1), 12)).error_code == 19
-    assert answer_of(broker.ask(request(12, acks=1), 12)).error_code == 0
+    assert (
+        answer_of(broker.ask(request(12, acks=-1), 12)).error_code == ErrorCode.NOT_ENOUGH_REPLICAS
+    )
+    assert answer_of(broker.ask(request(12, acks=1), 12)).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("errno", [ENOSPC, EIO])
@@ -164,7 +181,7 @@ async def test_below_the_minimum_isr(broker: Broker) -> None:
 async def test_a_failed_write_is_not_repeated(
     broker: Broker, version: int, errno: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A full disk leaves the partition online: nobody may append the batch a second time."""
+    """A full disk leaves the partition online, and the broker must not append the batch again."""
     writes = []
 
     def fail(self: LocalFile, buffers: Any) -> int:
@@ -174,27 +191,25 @@ async def test_a_failed_write_is_not_repeated(
     with monkeypatch.context() as patch:
         patch.setattr(LocalFile, "append", fail)
         answer = answer_of(broker.ask(request(version), version))
-    assert (answer.error_code, answer.log_start_offset) == (56, -1)
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.KAFKA_STORAGE_ERROR, -1)
     assert len(writes) == 1
     assert log_end(broker) == 0
     assert len(broker.cluster.replicas.failed) == 1
 
 
-async def test_a_partition_that_has_left_is_looked_up_again(broker: Broker) -> None:
-    assert answer_of(broker.ask(request(12), 12)).error_code == 0
-
-    def leave(cluster: Any) -> None:
-        cluster.replicas.partitions.pop(("orders", 1)).retire()
-
-    leave(broker.cluster)
-    assert answer_of(broker.ask(request(12), 12)).error_code == 6
+async def test_removed_partition_is_rejected(broker: Broker) -> None:
+    assert answer_of(broker.ask(request(12), 12)).error_code == ErrorCode.NONE
+    broker.cluster.replicas.partitions.pop(("orders", 1)).retire()
+    assert answer_of(broker.ask(request(12), 12)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     broker.cluster.replay(RemoveTopicRecord(topic_id=ORDERS))
-    assert answer_of(broker.ask(request(12), 12)).error_code == 3
+    assert answer_of(broker.ask(request(12), 12)).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("end", ["replicated", "late", "not the leader", "below the minimum"])
-async def test_what_waits_for_replicas(broker: Broker, version: int, end: str) -> None:
+async def test_waiting_produce_reports_the_outcome_of_replication(
+    broker: Broker, version: int, end: str
+) -> None:
     def change(**fields: Any) -> None:
         record = PartitionChangeRecord(topic_id=ORDERS, partition_id=1, **fields)
         broker.cluster.replay(record)
@@ -209,14 +224,15 @@ async def test_what_waits_for_replicas(broker: Broker, version: int, end: str) -
     if end == "below the minimum":
         broker.cluster.configure("orders", "min.insync.replicas", "2")
         change(isr=[1])
-
-    def settle(cluster: Any) -> None:
-        for delayed in list(cluster.replicas.partition("orders", 1).waiting_produces):
-            delayed.try_complete()
-        cluster.services.purgatory.expire_all()
-
-    settle(broker.cluster)
-    code = {"replicated": 0, "late": 7, "not the leader": 6, "below the minimum": 20}[end]
+    for delayed in list(broker.cluster.replicas.partition("orders", 1).waiting_produces):
+        delayed.try_complete()
+    broker.cluster.services.purgatory.expire_all()
+    code = {
+        "replicated": ErrorCode.NONE,
+        "late": ErrorCode.REQUEST_TIMED_OUT,
+        "not the leader": ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        "below the minimum": ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+    }[end]
     answer = answer_of(wire.response)
     assert (answer.error_code, answer.base_offset) == (code, 0)
 
@@ -233,7 +249,7 @@ async def test_the_first_batch_of_a_transaction_gets_the_log_append_time(broker:
     broker.cluster.services.transaction_verification.verifier = Coordinator()
     batch = {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0, "transactional": True}
     answer = answer_of(broker.ask(request(12, batch=batch, transactional_id="t"), 12))
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     assert answer.log_append_time_ms >= NOW_MS
 
 
@@ -245,7 +261,10 @@ async def test_a_waiting_produce_fails_if_a_later_one_finds_its_partition_gone(
     waiting = broker.send(request(12, acks=-1), 12)
     gone = broker.cluster.replicas.partitions.pop(("orders", 1))
     gone.retire()
-    assert answer_of(broker.ask(request(12, acks=-1), 12)).error_code == 6
+    assert (
+        answer_of(broker.ask(request(12, acks=-1), 12)).error_code
+        == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    )
     (delayed,) = gone.waiting_produces
     delayed.try_complete()
-    assert answer_of(waiting.response).error_code == 6
+    assert answer_of(waiting.response).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -1,6 +1,6 @@
-"""Produce with acks=all where the in-sync replicas are several: waiting, passing, giving up.
+"""Tests of Produce with acks=all and several in-sync replicas.
 
-The followers here are the test: it says how far they have come.
+The tests simulate the follower by setting its fetch offset.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ VERSION = 12
 
 
 class Exchange:
-    """A produce on its connection: whether later ones may pass it, and its answer."""
+    """An exchange that records the response and whether later requests may overtake it."""
 
     class connection:
         listener = "PLAINTEXT"
@@ -63,7 +63,7 @@ class Exchange:
 
 
 class Leader:
-    """Broker 1, which leads `orders` with follower 2; and the frames that are produced to it."""
+    """Broker 1, which leads `orders` and has broker 2 as its follower."""
 
     def __init__(self, cluster: Any) -> None:
         self.cluster = cluster
@@ -88,13 +88,13 @@ class Leader:
         return exchange
 
     def follower_has(self, end_offset: int, index: int = 0) -> None:
-        """Broker 2 has fetched up to `end_offset`."""
+        """Simulate that broker 2 has fetched up to `end_offset`."""
         partition = self.partition(index)
         if partition.follower_fetched(2, end_offset):
             self.cluster.services.purgatory.changed(partition)
 
     def change(self, index: int = 0, **fields: Any) -> None:
-        """A partition change is committed."""
+        """Apply a partition change from the controller."""
         self.cluster.replay(
             PartitionChangeRecord(topic_id=self.topic_id, partition_id=index, **fields)
         )
@@ -111,7 +111,7 @@ async def leader(cluster: Any) -> Leader:
     return Leader(cluster)
 
 
-async def test_it_is_answered_when_the_high_watermark_has_passed(leader: Leader) -> None:
+async def test_response_waits_for_the_high_watermark(leader: Leader) -> None:
     exchange = leader.produce()
     assert exchange.may_pass
     await asyncio.sleep(0)
@@ -127,7 +127,7 @@ async def test_acks_1_does_not_wait(leader: Leader) -> None:
     assert leader.partition().high_watermark == 0
 
 
-async def test_several_wait_and_each_for_its_own_offset(leader: Leader) -> None:
+async def test_each_request_waits_for_its_own_offset(leader: Leader) -> None:
     exchanges = [leader.produce() for _ in range(3)]
     leader.follower_has(2)
     assert await exchanges[1].result() == {("orders", 0): (0, 1)}
@@ -138,7 +138,7 @@ async def test_several_wait_and_each_for_its_own_offset(leader: Leader) -> None:
     leader.assert_nobody_waits()
 
 
-async def test_it_waits_for_all_of_its_partitions(leader: Leader) -> None:
+async def test_request_waits_for_all_of_its_partitions(leader: Leader) -> None:
     exchange = leader.produce(0, 1)
     leader.follower_has(1, 0)
     await asyncio.sleep(0)
@@ -148,23 +148,23 @@ async def test_it_waits_for_all_of_its_partitions(leader: Leader) -> None:
     leader.assert_nobody_waits()
 
 
-async def test_a_shrunken_isr_commits(leader: Leader) -> None:
+async def test_shrinking_the_isr_completes_the_request(leader: Leader) -> None:
     exchange = leader.produce()
     leader.change(isr=[1])
     assert await exchange.result() == {("orders", 0): (0, 0)}
 
 
-async def test_at_the_timeout_the_offset_is_told_with_the_error(leader: Leader) -> None:
+async def test_timeout_response_includes_the_base_offset(leader: Leader) -> None:
     exchange = leader.produce(0, 1, timeout_ms=20)
     leader.follower_has(1, 1)
     timed_out = int(ErrorCode.REQUEST_TIMED_OUT)
     assert await exchange.result() == {("orders", 0): (timed_out, 0), ("orders", 1): (0, 0)}
     leader.assert_nobody_waits()
-    leader.follower_has(1)  # may be committed later
+    leader.follower_has(1)  # The record can still be committed later.
     assert leader.partition().high_watermark == 1
 
 
-async def test_a_leader_no_more_says_so(leader: Leader) -> None:
+async def test_losing_leadership_fails_the_waiting_partition(leader: Leader) -> None:
     exchange = leader.produce(0, 1)
     leader.change(0, leader=2)
     leader.follower_has(1, 1)
@@ -173,7 +173,7 @@ async def test_a_leader_no_more_says_so(leader: Leader) -> None:
     leader.assert_nobody_waits()
 
 
-async def test_below_the_minimum_nothing_is_appended(leader: Leader) -> None:
+async def test_nothing_is_appended_below_the_minimum_isr(leader: Leader) -> None:
     leader.cluster.configure("orders", "min.insync.replicas", "2")
     leader.change(isr=[1])
     exchange = leader.produce()
@@ -181,7 +181,7 @@ async def test_below_the_minimum_nothing_is_appended(leader: Leader) -> None:
     assert leader.partition().log.log_end_offset == 0
 
 
-async def test_falling_below_the_minimum_while_it_waits_is_told(leader: Leader) -> None:
+async def test_falling_below_the_minimum_isr_after_the_append_is_reported(leader: Leader) -> None:
     leader.cluster.configure("orders", "min.insync.replicas", "2")
     exchange = leader.produce()
     leader.follower_has(1)
@@ -190,7 +190,7 @@ async def test_falling_below_the_minimum_while_it_waits_is_told(leader: Leader) 
     assert await exchange.result() == {("orders", 0): (code, 0)}
 
 
-async def test_nothing_is_committed_below_the_minimum(leader: Leader) -> None:
+async def test_nothing_is_committed_below_the_minimum_isr(leader: Leader) -> None:
     leader.cluster.configure("orders", "min.insync.replicas", "2")
     exchange = leader.produce(timeout_ms=20)
     leader.change(isr=[1])
@@ -198,7 +198,7 @@ async def test_nothing_is_committed_below_the_minimum(leader: Leader) -> None:
     assert leader.partition().high_watermark == 0
 
 
-async def test_who_has_gone_is_not_waited_for(leader: Leader) -> None:
+async def test_closed_connection_cancels_the_wait(leader: Leader) -> None:
     exchange = leader.produce(0, 1)
     exchange.lose()
     leader.assert_nobody_waits()
@@ -207,7 +207,7 @@ async def test_who_has_gone_is_not_waited_for(leader: Leader) -> None:
     assert not exchange.answered.done()
 
 
-async def test_a_fault_while_it_waits_is_answered(
+async def test_internal_error_while_waiting_is_reported(
     leader: Leader, caplog: pytest.LogCaptureFixture
 ) -> None:
     exchange = leader.produce(0, 1)

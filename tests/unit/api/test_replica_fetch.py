@@ -1,4 +1,4 @@
-"""What a replica's Fetch reads and acknowledges, and what it is refused."""
+"""Tests of a follower's Fetch: reading, acknowledging and errors."""
 
 import asyncio
 import uuid
@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from unit.api.serving import NOW_MS, Broker, Wire
+from unit.api.serving import NOW_MS, Broker, CapturedExchange
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.fetch import (
@@ -24,7 +24,7 @@ VERSION = 18
 
 
 class Replica:
-    """Broker 2 with a session; it has fetched nothing yet."""
+    """Broker 2 as a follower that has a fetch session and an empty log."""
 
     def __init__(self, broker: Broker, version: int = VERSION) -> None:
         self.broker = broker
@@ -35,8 +35,8 @@ class Replica:
         assert self.session_id
         self.ask(0, max_wait_ms=0)
 
-    def send(self, offset: int, index: int = 1, **fields: Any) -> Wire:
-        """Ask for one partition from `offset` on; the answer may still be under way."""
+    def send(self, offset: int, index: int = 1, **fields: Any) -> CapturedExchange:
+        """Fetch one partition from `offset` and return the exchange, which may be pending."""
         wanted = {
             "partition": index,
             "current_leader_epoch": 0,
@@ -63,25 +63,18 @@ class Replica:
         return self.send(offset, **fields).response
 
     def wake(self) -> None:
-        """The purgatory tries again who waits."""
-
-        def wake(cluster: Any) -> None:
-            waiting = cluster.services.fetch_sessions.get(self.session_id).waiting
-            if waiting is not None:
-                waiting.try_complete()
-
-        wake(self.broker.cluster)
+        """Retry the session's waiting fetch, as the purgatory would."""
+        waiting = self.broker.cluster.services.fetch_sessions.get(self.session_id).waiting
+        if waiting is not None:
+            waiting.try_complete()
 
     def expire(self) -> None:
         self.broker.cluster.services.purgatory.expire_all()
 
 
 def append(broker: Broker, index: int = 1) -> None:
-    def write(cluster: Any) -> None:
-        cluster.append("orders", NOW_MS, NOW_MS, index=index)
-        cluster.services.purgatory.appended(cluster.replicas.partition("orders", index))
-
-    write(broker.cluster)
+    broker.cluster.append("orders", NOW_MS, NOW_MS, index=index)
+    broker.cluster.services.purgatory.appended(broker.cluster.replicas.partition("orders", index))
 
 
 def partitions_of(response: Any) -> dict[int, Any]:
@@ -90,31 +83,35 @@ def partitions_of(response: Any) -> dict[int, Any]:
 
 @pytest.fixture
 async def replica(broker: Broker) -> Replica:
-    """The topic has one batch of two records in partition 1."""
+    """A follower of partition 1, whose leader has one batch of two records."""
     broker.cluster.replay(PartitionChangeRecord(topic_id=ORDERS, partition_id=1, isr=[1, REPLICA]))
     append(broker)
     return Replica(broker)
 
 
 @pytest.mark.parametrize("version", [15, 16, 17, 18])
-async def test_what_is_there_comes_at_once(broker: Broker, replica: Replica, version: int) -> None:
+async def test_available_records_are_returned_immediately(
+    broker: Broker, replica: Replica, version: int
+) -> None:
     fetcher = Replica(broker, version)
     for offset in (2, 4):
         append(broker)
         data = partitions_of(fetcher.ask(offset))[1]
-        assert (data.error_code, data.high_watermark) == (0, offset)
+        assert (data.error_code, data.high_watermark) == (ErrorCode.NONE, offset)
         assert len(data.records) > 60
 
 
 @pytest.mark.parametrize("size", [100, 1])
-async def test_limits(broker: Broker, replica: Replica, size: int) -> None:
+async def test_first_batch_is_returned_despite_the_size_limits(
+    broker: Broker, replica: Replica, size: int
+) -> None:
     append(broker)
     append(broker)
     assert partitions_of(replica.ask(2, partition_max_bytes=size))[1].records
     assert partitions_of(replica.ask(2, max_bytes=size))[1].records
 
 
-async def test_who_has_all_waits_for_more(broker: Broker, replica: Replica) -> None:
+async def test_caught_up_follower_waits_for_new_records(broker: Broker, replica: Replica) -> None:
     wire = replica.send(2)
     assert wire.data is None
     replica.wake()
@@ -126,14 +123,16 @@ async def test_who_has_all_waits_for_more(broker: Broker, replica: Replica) -> N
     assert data.records
 
 
-async def test_who_waited_in_vain_is_told_the_high_watermark(replica: Replica) -> None:
+async def test_expired_fetch_returns_the_high_watermark(replica: Replica) -> None:
     wire = replica.send(2)
     replica.expire()
     data = partitions_of(wire.response)[1]
     assert (data.high_watermark, len(data.records)) == (2, 0)
 
 
-async def test_another_partition_comes_along(broker: Broker, replica: Replica) -> None:
+async def test_append_to_another_session_partition_completes_the_fetch(
+    broker: Broker, replica: Replica
+) -> None:
     replica.send(0, index=2)
     replica.expire()
     wire = replica.send(2)
@@ -144,18 +143,14 @@ async def test_another_partition_comes_along(broker: Broker, replica: Replica) -
 
 
 async def test_another_partition_fills_the_response(broker: Broker, replica: Replica) -> None:
-    """Its records must not go out under the name of the partition that the request names."""
+    """A partition's records must not be sent as those of the partition in the request."""
     for index, offset in ((1, 2), (2, 0)):
         replica.send(offset, index=index)
         replica.expire()
-
-    def forget_what_was_sent(cluster: Any) -> None:
-        session = cluster.services.fetch_sessions.get(replica.session_id)
-        fetch = session.entries[ORDERS.int, 2]
-        fetch.sent_high_watermark = -1  # as when the high watermark has moved
-        session.changed(fetch)
-
-    forget_what_was_sent(broker.cluster)
+    session = broker.cluster.services.fetch_sessions.get(replica.session_id)
+    fetch = session.entries[ORDERS.int, 2]
+    fetch.sent_high_watermark = -1  # This simulates a new high watermark.
+    session.changed(fetch)
     wire = replica.send(2, max_bytes=1)
     append(broker, 2)
     replica.wake()
@@ -167,21 +162,23 @@ def change(**fields: Any) -> Callable[[Any], None]:
     return lambda cluster: cluster.replay(record)
 
 
-def come_back(cluster: Any) -> None:
-    """Broker 2 registers anew: its former life may acknowledge nothing more."""
+def register_again(cluster: Any) -> None:
+    """Register broker 2 again, which invalidates fetches with its old broker epoch."""
     cluster.add_broker(REPLICA, "PLAINTEXT://other.example:9094")
 
 
-MEANWHILE: dict[str, tuple[Callable[[Any], None], int]] = {
+CHANGES_WHILE_WAITING: dict[str, tuple[Callable[[Any], None], int]] = {
     "another leader": (change(leader=REPLICA), ErrorCode.FENCED_LEADER_EPOCH),
     "removed": (change(replicas=[1], isr=[1]), ErrorCode.UNKNOWN_LEADER_EPOCH),
-    "registered anew": (come_back, ErrorCode.NOT_LEADER_OR_FOLLOWER),
+    "registered again": (register_again, ErrorCode.NOT_LEADER_OR_FOLLOWER),
 }
 
 
-@pytest.mark.parametrize("case", MEANWHILE)
-async def test_who_waits_is_admitted_anew(broker: Broker, replica: Replica, case: str) -> None:
-    event, code = MEANWHILE[case]
+@pytest.mark.parametrize("case", CHANGES_WHILE_WAITING)
+async def test_waiting_fetch_is_validated_again_before_it_completes(
+    broker: Broker, replica: Replica, case: str
+) -> None:
+    event, code = CHANGES_WHILE_WAITING[case]
     wire = replica.send(2)
     event(broker.cluster)
     append(broker)
@@ -191,32 +188,38 @@ async def test_who_waits_is_admitted_anew(broker: Broker, replica: Replica, case
 
 CASES: dict[str, tuple[dict[str, Any], int]] = {
     "no such isolation": ({"isolation_level": 7}, ErrorCode.UNKNOWN_SERVER_ERROR),
-    "committed": ({"isolation_level": 1}, 0),
-    "beyond the end": ({"fetch_offset": 3}, 0),
-    "beyond the end without an epoch": ({"fetch_offset": 3, "last_fetched_epoch": -1}, 1),
-    "an unknown last epoch": ({"last_fetched_epoch": 4}, 1),
+    "committed": ({"isolation_level": 1}, ErrorCode.NONE),
+    "beyond the end": ({"fetch_offset": 3}, ErrorCode.NONE),
+    "beyond the end without an epoch": (
+        {"fetch_offset": 3, "last_fetched_epoch": -1},
+        ErrorCode.OFFSET_OUT_OF_RANGE,
+    ),
+    "an unknown last epoch": ({"last_fetched_epoch": 4}, ErrorCode.OFFSET_OUT_OF_RANGE),
     "a new epoch": ({"current_leader_epoch": 1}, ErrorCode.UNKNOWN_LEADER_EPOCH),
-    "no epoch": ({"current_leader_epoch": -1}, 0),
+    "no epoch": ({"current_leader_epoch": -1}, ErrorCode.NONE),
     "another session epoch": ({"session_epoch": 5}, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
     "another session": ({"session_id": 1}, ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
-    "no wait": ({"max_wait_ms": 0}, 0),
-    "a new partition": ({"index": 2}, 0),
-    "no such partition": ({"index": 9}, 3),
-    "a rack": ({"rack_id": "x"}, 0),
-    "a former life": (
+    "no wait": ({"max_wait_ms": 0}, ErrorCode.NONE),
+    "a new partition": ({"index": 2}, ErrorCode.NONE),
+    "no such partition": ({"index": 9}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    "a rack": ({"rack_id": "x"}, ErrorCode.NONE),
+    "an old broker epoch": (
         {"replica_state": ReplicaState(replica_id=REPLICA, replica_epoch=0)},
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ),
-    "a stranger": (
+    "not a replica": (
         {"replica_state": ReplicaState(replica_id=3, replica_epoch=5)},
         ErrorCode.UNKNOWN_LEADER_EPOCH,
     ),
-    "forgotten": ({"forgotten_topics_data": [ForgottenTopic(topic_id=ORDERS, partitions=[1])]}, 0),
+    "forgotten": (
+        {"forgotten_topics_data": [ForgottenTopic(topic_id=ORDERS, partitions=[1])]},
+        ErrorCode.NONE,
+    ),
 }
 
 
 @pytest.mark.parametrize("case", CASES)
-async def test_what_is_read_and_refused(replica: Replica, case: str) -> None:
+async def test_fetch_returns_the_expected_error_code(replica: Replica, case: str) -> None:
     fields, code = CASES[case]
     wire = replica.send(**({"offset": 2} | fields))
     replica.expire()
@@ -225,15 +228,12 @@ async def test_what_is_read_and_refused(replica: Replica, case: str) -> None:
     assert max(codes, key=abs) == int(code)
 
 
-async def test_a_throttled_replica_gets_nothing_for_now(broker: Broker, replica: Replica) -> None:
-    def throttle(cluster: Any) -> None:
-        cluster.replay(PartitionChangeRecord(topic_id=ORDERS, partition_id=1, isr=[1]))
-        cluster.configure("orders", "leader.replication.throttled.replicas", "*")
-        cluster.replicas.follower_fetches._quota.limit = 1
-
-    throttle(broker.cluster)
+async def test_throttled_follower_gets_no_records(broker: Broker, replica: Replica) -> None:
+    broker.cluster.replay(PartitionChangeRecord(topic_id=ORDERS, partition_id=1, isr=[1]))
+    broker.cluster.configure("orders", "leader.replication.throttled.replicas", "*")
+    broker.cluster.replicas.follower_fetches._quota.limit = 1
     append(broker)
-    assert partitions_of(replica.ask(2))[1].records  # the first batch is what exceeds the quota
+    assert partitions_of(replica.ask(2))[1].records  # This batch exceeds the quota.
     append(broker)
     wire = replica.send(4)
     assert wire.data is None
@@ -241,7 +241,7 @@ async def test_a_throttled_replica_gets_nothing_for_now(broker: Broker, replica:
     assert not partitions_of(wire.response)[1].records
 
 
-async def test_a_partition_forgotten_and_named_again_wakes(
+async def test_partition_added_back_to_the_session_wakes_the_fetch(
     broker: Broker, replica: Replica
 ) -> None:
     replica.send(0, index=2)

@@ -1,10 +1,10 @@
-"""ACLs without an authorizer, and SASL on a plain listener: Kafka's own words for "not here"."""
+"""Tests of Kafka's errors for ACLs without an authorizer and for SASL on a plain listener."""
 
 from typing import Any
 
 import pytest
 
-from minikafka.protocol.errors import ProtocolError
+from minikafka.protocol.errors import ErrorCode, ProtocolError
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
@@ -29,9 +29,9 @@ BINDING: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
-async def test_without_an_authorizer_there_are_no_acls(cluster: Any, version: int) -> None:
+async def test_acl_requests_fail_without_an_authorizer(cluster: Any, version: int) -> None:
     described = await cluster.ask(DescribeAclsRequest(**ANY), version)
-    assert described.error_code == 54
+    assert described.error_code == ErrorCode.SECURITY_DISABLED
     assert described.error_message == "No Authorizer is configured on the broker"
     created = await cluster.ask(
         CreateAclsRequest(creations=[AclCreation(**BINDING), AclCreation(**BINDING)]), version
@@ -39,7 +39,7 @@ async def test_without_an_authorizer_there_are_no_acls(cluster: Any, version: in
     deleted = await cluster.ask(DeleteAclsRequest(filters=[DeleteAclsFilter(**ANY)]), version)
     results = [*created.results, *deleted.filter_results]
     said = [(result.error_code, result.error_message) for result in results]
-    assert said == [(54, "No Authorizer is configured.")] * 3
+    assert said == [(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")] * 3
 
 
 @pytest.mark.parametrize(
@@ -51,12 +51,12 @@ async def test_without_an_authorizer_there_are_no_acls(cluster: Any, version: in
         DeleteAclsRequest(filters=[DeleteAclsFilter(**ANY | {"pattern_type_filter": 0})]),
     ],
 )
-async def test_what_nobody_knows_closes_the_connection(cluster: Any, request_: Any) -> None:
+async def test_unknown_acl_enum_value_closes_the_connection(cluster: Any, request_: Any) -> None:
     with pytest.raises(ProtocolError, match="unknown"):
         await cluster.ask(request_, 3)
 
 
 @pytest.mark.parametrize("version", [0, 1])
-async def test_a_plain_listener_takes_no_sasl(cluster: Any, version: int) -> None:
+async def test_plain_listener_rejects_sasl(cluster: Any, version: int) -> None:
     answer = await cluster.ask(SaslHandshakeRequest(mechanism="PLAIN"), version)
-    assert (answer.error_code, answer.mechanisms) == (34, [])
+    assert (answer.error_code, answer.mechanisms) == (ErrorCode.ILLEGAL_SASL_STATE, [])

@@ -1,9 +1,10 @@
-"""Metadata comes from encoded topics, which are never stale and hold nobody up."""
+"""Tests that the cache of encoded Metadata topics is never stale and blocks no other request."""
 
 import asyncio
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.records.metadata.partition_change_record import PartitionChangeRecord
 from minikafka.protocol.records.metadata.remove_topic_record import RemoveTopicRecord
@@ -16,7 +17,7 @@ async def partitions(cluster, version=12):
     return topic.partitions
 
 
-async def test_every_change_is_seen(cluster):
+async def test_cache_reflects_topic_and_broker_changes(cluster):
     for broker_id in (2, 3):
         cluster.add_broker(broker_id, f"PLAINTEXT://b{broker_id}:9092")
     topic_id = cluster.add_topic("orders", 1, replicas=(2, 3))
@@ -41,10 +42,10 @@ async def test_partitions_with_the_same_replicas_keep_their_own_index_and_state(
     topic_id = cluster.add_topic("orders", 300, replicas=(2, 3))
     expected = [(0, index, 2, [2, 3]) for index in range(300)]
     for index, code, leader, isr in [
-        (5, 0, 3, [2, 3]),
-        (6, 0, 3, [3]),
-        (7, 5, -1, [3]),
-        (299, 5, -1, [3]),
+        (5, ErrorCode.NONE, 3, [2, 3]),
+        (6, ErrorCode.NONE, 3, [3]),
+        (7, ErrorCode.LEADER_NOT_AVAILABLE, -1, [3]),
+        (299, ErrorCode.LEADER_NOT_AVAILABLE, -1, [3]),
     ]:
         cluster.replay(
             PartitionChangeRecord(topic_id=topic_id, partition_id=index, leader=leader, isr=isr)
@@ -56,7 +57,7 @@ async def test_partitions_with_the_same_replicas_keep_their_own_index_and_state(
     ] == expected
 
 
-async def test_others_get_turns_and_the_response_is_of_the_last_one(cluster):
+async def test_large_response_yields_and_reflects_the_latest_metadata(cluster):
     cluster.add_broker(2, "PLAINTEXT://b2:9092")
     cluster.add_topic("orders", 10_000, replicas=(2,))
     with slices_of(0):

@@ -1,4 +1,4 @@
-"""DescribeTopicPartitions: topics by pages."""
+"""Tests of DescribeTopicPartitions and its pagination."""
 
 import uuid
 from typing import Any
@@ -42,14 +42,18 @@ async def topics(cluster: Any) -> Any:
     return cluster
 
 
-async def test_topics_come_by_name_and_once(topics: Any) -> None:
+async def test_topics_are_sorted_by_name_without_duplicates(topics: Any) -> None:
     assert await describe(topics, ["tc", "nope", "ta", "ta"]) == (
-        [("nope", 3, []), ("ta", 0, [0, 1, 2]), ("tc", 0, [0, 1, 2])],
+        [
+            ("nope", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []),
+            ("ta", 0, [0, 1, 2]),
+            ("tc", 0, [0, 1, 2]),
+        ],
         None,
     )
 
 
-async def test_no_names_means_all(topics: Any) -> None:
+async def test_empty_topic_list_selects_all_topics(topics: Any) -> None:
     described, following = await describe(topics, [])
     assert [name for name, _, _ in described] == ["ta", "tb", "tc"]
     assert following is None
@@ -72,21 +76,25 @@ async def test_a_page_ends_at_the_limit(
     assert await describe(topics, ["tc", "ta"], limit) == (expected, following)
 
 
-async def test_the_brokers_limit_counts_as_well(make_cluster: Any) -> None:
+async def test_broker_setting_also_limits_the_page(make_cluster: Any) -> None:
     cluster = make_cluster(max_request_partition_size_limit="2")
     cluster.add_broker(1, "PLAINTEXT://127.0.0.1:9092")
     cluster.add_topic("a", partitions=3)
     assert await describe(cluster, ["a"]) == ([("a", 0, [0, 1])], ("a", 2))
 
 
-async def test_unknown_topics_cost_nothing_of_the_limit(topics: Any) -> None:
+async def test_unknown_topics_do_not_count_towards_the_limit(topics: Any) -> None:
     assert await describe(topics, ["nope", "nope2", "ta", "zz"], 3) == (
-        [("nope", 3, []), ("nope2", 3, []), ("ta", 0, [0, 1, 2])],
+        [
+            ("nope", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []),
+            ("nope2", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []),
+            ("ta", 0, [0, 1, 2]),
+        ],
         ("zz", 0),
     )
 
 
-async def test_pages_together_are_everything(topics: Any) -> None:
+async def test_pages_cover_all_partitions(topics: Any) -> None:
     seen: list[tuple[str, int]] = []
     cursor = None
     while True:
@@ -97,7 +105,7 @@ async def test_pages_together_are_everything(topics: Any) -> None:
     assert seen == [(name, index) for name in ("ta", "tb", "tc") for index in range(3)]
 
 
-async def test_a_cursor_begins_within_its_topic(topics: Any) -> None:
+async def test_cursor_can_start_within_a_topic(topics: Any) -> None:
     assert await describe(topics, ["tc", "ta"], cursor=("ta", 1)) == (
         [("ta", 0, [1, 2]), ("tc", 0, [0, 1, 2])],
         None,
@@ -107,14 +115,14 @@ async def test_a_cursor_begins_within_its_topic(topics: Any) -> None:
         None,
     )
     assert await describe(topics, ["nope", "ta"], cursor=("nope", 0)) == (
-        [("nope", 3, []), ("ta", 0, [0, 1, 2])],
+        [("nope", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []), ("ta", 0, [0, 1, 2])],
         None,
     )
     assert await describe(topics, [], cursor=("zzz", 0)) == ([], None)
 
 
 @pytest.mark.parametrize("cursor", [("tb", 1), ("ta", -1)])
-async def test_a_cursor_elsewhere_is_refused(topics: Any, cursor: tuple[str, int]) -> None:
+async def test_invalid_cursor_is_rejected(topics: Any, cursor: tuple[str, int]) -> None:
     code = int(ErrorCode.INVALID_REQUEST)
     assert await describe(topics, ["tc", "ta"], cursor=cursor) == (
         [("tc", code, []), ("ta", code, [])],
@@ -122,11 +130,14 @@ async def test_a_cursor_elsewhere_is_refused(topics: Any, cursor: tuple[str, int
     )
 
 
-async def test_an_illegal_name_fails_alone(topics: Any) -> None:
-    assert await describe(topics, ["ta", "a/b"]) == ([("a/b", 17, []), ("ta", 0, [0, 1, 2])], None)
+async def test_illegal_name_fails_only_that_topic(topics: Any) -> None:
+    assert await describe(topics, ["ta", "a/b"]) == (
+        [("a/b", ErrorCode.INVALID_TOPIC_EXCEPTION, []), ("ta", 0, [0, 1, 2])],
+        None,
+    )
 
 
-async def test_eligible_leaders_are_told_and_no_leader_is_no_error(cluster: Any) -> None:
+async def test_eligible_leaders_are_listed_and_a_missing_leader_is_allowed(cluster: Any) -> None:
     topic_id = cluster.add_topic("a")
     cluster.replay(
         PartitionChangeRecord(
@@ -142,6 +153,10 @@ async def test_eligible_leaders_are_told_and_no_leader_is_no_error(cluster: Any)
     (topic,) = (await cluster.ask(request, 0)).topics
     assert (topic.topic_id, topic.topic_authorized_operations) == (topic_id, 3576)
     (partition,) = topic.partitions
-    assert (partition.error_code, partition.leader_id, partition.leader_epoch) == (0, -1, 1)
+    assert (partition.error_code, partition.leader_id, partition.leader_epoch) == (
+        ErrorCode.NONE,
+        -1,
+        1,
+    )
     assert (partition.eligible_leader_replicas, partition.last_known_elr) == ([1], [1])
     assert topic.topic_id != uuid.UUID(int=0)

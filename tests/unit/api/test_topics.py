@@ -1,4 +1,4 @@
-"""CreateTopics, DeleteTopics, CreatePartitions: passed to the controller and back."""
+"""Tests that CreateTopics, DeleteTopics and CreatePartitions are forwarded to the controller."""
 
 import uuid
 from typing import Any
@@ -30,15 +30,18 @@ async def test_a_topic_is_created_in_every_version(cluster: Any, version: int) -
 
 
 @pytest.mark.parametrize("version", range(2, 8))
-async def test_a_refused_creation_names_every_topic(cluster: Any, version: int) -> None:
+async def test_creation_error_is_reported_for_every_topic(cluster: Any, version: int) -> None:
     cluster.controller.answers.append(KafkaError(ErrorCode.NOT_CONTROLLER))
     request = CreateTopicsRequest(topics=[CreatableTopic(name=name) for name in "ab"])
     answer = await cluster.ask(request, version)
-    assert [(t.name, t.error_code) for t in answer.topics] == [("a", 41), ("b", 41)]
+    assert [(t.name, t.error_code) for t in answer.topics] == [
+        ("a", ErrorCode.NOT_CONTROLLER),
+        ("b", ErrorCode.NOT_CONTROLLER),
+    ]
 
 
 @pytest.mark.parametrize("version", range(1, 7))
-async def test_a_refused_deletion_names_every_topic(cluster: Any, version: int) -> None:
+async def test_deletion_error_is_reported_for_every_topic(cluster: Any, version: int) -> None:
     cluster.controller.answers.append(KafkaError(ErrorCode.REQUEST_TIMED_OUT))
     if version >= 6:
         request = DeleteTopicsRequest(
@@ -50,18 +53,20 @@ async def test_a_refused_deletion_names_every_topic(cluster: Any, version: int) 
         named = [("a", uuid.UUID(int=0)), ("b", uuid.UUID(int=0))]
     answer = await cluster.ask(request, version)
     assert [(r.name, r.topic_id) for r in answer.responses] == named
-    assert {r.error_code for r in answer.responses} == {7}
+    assert {r.error_code for r in answer.responses} == {ErrorCode.REQUEST_TIMED_OUT}
 
 
 @pytest.mark.parametrize("version", range(4))
-async def test_partitions_are_the_controllers_too(cluster: Any, version: int) -> None:
+async def test_create_partitions_is_forwarded_to_the_controller(cluster: Any, version: int) -> None:
     request = CreatePartitionsRequest(
         topics=[CreatePartitionsTopic(name="a", count=2, assignments=None)]
     )
     cluster.controller.answers += [
-        CreatePartitionsResponse(results=[CreatePartitionsTopicResult(name="a", error_code=37)]),
+        CreatePartitionsResponse(
+            results=[CreatePartitionsTopicResult(name="a", error_code=ErrorCode.INVALID_PARTITIONS)]
+        ),
         KafkaError(ErrorCode.NOT_CONTROLLER),
     ]
-    for code in (37, 41):
+    for code in (ErrorCode.INVALID_PARTITIONS, ErrorCode.NOT_CONTROLLER):
         answer = await cluster.ask(request, version)
         assert [(r.name, r.error_code) for r in answer.results] == [("a", code)]

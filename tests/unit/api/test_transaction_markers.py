@@ -1,11 +1,9 @@
-"""Markers reach every partition of a transaction, whatever happens to leaders, topics and the
-coordinator meanwhile.
-"""
+"""Tests that markers reach every partition despite leader, topic and coordinator changes."""
 
-import asyncio
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 from unit.api.test_transactions import add, end, new_producer, ready, state
 
 from minikafka.protocol.errors import ErrorCode
@@ -28,10 +26,8 @@ __all__ = ["ready"]  # a fixture
 PREPARED = "PrepareCommit"
 
 
-async def until(cluster: Any, wanted: str) -> None:
-    async with asyncio.timeout(10):
-        while (await state(cluster))[0] != wanted:  # noqa: ASYNC110 -- only the answer tells
-            await asyncio.sleep(0.01)
+async def wait_for_state(cluster: Any, wanted: str) -> None:
+    await eventually(lambda: state(cluster), lambda found: found[0] == wanted)
 
 
 def elect(cluster: Any, topic: str, leader: int) -> None:
@@ -43,15 +39,15 @@ async def test_a_partition_without_a_leader_gets_its_marker_later(ready: Any) ->
     ready.add_topic("lost", leader=-1)
     producer = await new_producer(ready)
     await add(ready, producer, ("t", 0), ("lost", 0))
-    assert (await end(ready, producer)).error_code == 0
+    assert (await end(ready, producer)).error_code == ErrorCode.NONE
     assert await state(ready) == (PREPARED, [("lost", [0]), ("t", [0])])
     elect(ready, "lost", 1)
-    await until(ready, "CompleteCommit")
+    await wait_for_state(ready, "CompleteCommit")
     ends = [ready.replicas.partition(topic, 0).log.log_end_offset for topic in ("t", "lost")]
     assert ends == [1, 1], "one marker each"
 
 
-async def test_the_next_coordinator_sees_to_what_the_one_before_left(ready: Any) -> None:
+async def test_new_coordinator_writes_the_remaining_markers(ready: Any) -> None:
     ready.add_topic("lost", leader=-1)
     producer = await new_producer(ready)
     await add(ready, producer, ("lost", 0))
@@ -59,7 +55,7 @@ async def test_the_next_coordinator_sees_to_what_the_one_before_left(ready: Any)
     ready.services.transactions.close()
     elect(ready, "lost", 1)
     ready.services.transactions.start()
-    await until(ready, "CompleteCommit")
+    await wait_for_state(ready, "CompleteCommit")
 
 
 async def test_a_deleted_topic_needs_no_marker(ready: Any) -> None:
@@ -67,11 +63,11 @@ async def test_a_deleted_topic_needs_no_marker(ready: Any) -> None:
     producer = await new_producer(ready)
     await add(ready, producer, ("t", 0), ("gone", 0))
     ready.replay(RemoveTopicRecord(topic_id=topic_id))
-    assert (await end(ready, producer)).error_code == 0
+    assert (await end(ready, producer)).error_code == ErrorCode.NONE
     assert await state(ready) == ("CompleteCommit", [])
 
 
-async def test_a_deposed_coordinator_gives_up(ready: Any) -> None:
+async def test_fenced_coordinator_stops_sending_markers(ready: Any) -> None:
     producer = await new_producer(ready)
     await add(ready, producer, ("t", 0))
     marker = WritableTxnMarker(
@@ -81,13 +77,15 @@ async def test_a_deposed_coordinator_gives_up(ready: Any) -> None:
         topics=[WritableTxnMarkerTopic(name="t", partition_indexes=[0])],
     )
     await ready.ask(WriteTxnMarkersRequest(markers=[marker]), 1)
-    assert (await end(ready, producer)).error_code == 0
+    assert (await end(ready, producer)).error_code == ErrorCode.NONE
     assert (await state(ready))[0] == PREPARED
-    assert ready.replicas.partition("t", 0).log.log_end_offset == 1, "the successor's alone"
+    assert ready.replicas.partition("t", 0).log.log_end_offset == 1, (
+        "only the new coordinator's marker"
+    )
 
 
 @pytest.mark.parametrize("version", [10, 11, 12])
-async def test_without_a_coordinator_producers_are_told_to_try_again(
+async def test_produce_gets_a_retriable_error_without_a_coordinator(
     cluster: Any, version: int
 ) -> None:
     cluster.add_topic("t")

@@ -1,4 +1,4 @@
-"""Transactions in a partition: what the leader asks the coordinator, and what is read of them."""
+"""Tests of transaction verification on a partition leader, and of read_committed fetches."""
 
 import asyncio
 import time
@@ -31,7 +31,7 @@ PRODUCER = 7
 
 
 class Verifier:
-    """The coordinator: refuses the partitions in `refused`; answers at once unless it is `slow`."""
+    """A fake verifier that rejects the partitions in `refused`. `slow` delays its replies."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[Any, ...]] = []
@@ -74,7 +74,7 @@ class Producer:
         epoch: int = 0,
         transactional: bool = True,
     ) -> list[int]:
-        """The error code of each partition, in their order."""
+        """Send a batch and return the error code of each partition, sorted by partition."""
         batch = build_batch(
             [(NOW_MS, None, b"value", ())],
             producer_id=producer,
@@ -90,7 +90,7 @@ class Producer:
         return [codes[index] for index in sorted(codes)]
 
     async def end(self, epoch: int = 0, *, commit: bool = True, version: int = 0) -> int:
-        """Write the marker of partition 0; its error code."""
+        """Write a marker to partition 0 and return its error code."""
         marker = WritableTxnMarker(
             producer_id=PRODUCER,
             producer_epoch=epoch,
@@ -111,7 +111,7 @@ class Producer:
         max_bytes: int = 1 << 20,
         max_wait_ms: int = 0,
     ) -> Any:
-        """What partition 0 answers."""
+        """Fetch partition 0 and return its part of the response."""
         wanted = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=max_bytes)
         request = FetchRequest(
             max_wait_ms=max_wait_ms,
@@ -137,7 +137,7 @@ async def producer(cluster: Any) -> Producer:
         (12, TransactionSupportedOperation.ADD_PARTITION),
     ],
 )
-async def test_the_coordinator_is_asked_once_for_a_transaction(
+async def test_transaction_is_verified_only_once_per_partition(
     producer: Producer, version: int, operation: TransactionSupportedOperation
 ) -> None:
     assert await producer.send(0, 0, 1, version=version) == [0, 0]
@@ -150,14 +150,14 @@ async def test_the_coordinator_is_asked_once_for_a_transaction(
     assert len(producer.verifier.asked) == 2
 
 
-async def test_a_partition_that_is_refused_gets_nothing(producer: Producer) -> None:
+async def test_batch_is_not_appended_if_verification_fails(producer: Producer) -> None:
     refusal = KafkaError(ErrorCode.TRANSACTION_ABORTABLE)
     producer.verifier.refused = {("orders", 1): refusal}
     assert await producer.send(0, 0, 1) == [0, int(refusal.code)]
     assert producer.cluster.replicas.partition("orders", 1).log.log_end_offset == 0
 
 
-async def test_a_batch_outlives_its_request_while_the_coordinator_is_asked(
+async def test_batch_is_copied_while_verification_is_pending(
     producer: Producer,
 ) -> None:
     producer.verifier.slow = asyncio.Queue()
@@ -168,8 +168,8 @@ async def test_a_batch_outlives_its_request_while_the_coordinator_is_asked(
     assert (await producer.fetch(committed=False)).records
 
 
-async def test_a_marker_meanwhile_ends_what_was_verified(producer: Producer) -> None:
-    """The answer is about a transaction that has ended by now: its record comes too late."""
+async def test_marker_during_verification_rejects_the_batch(producer: Producer) -> None:
+    """A verification is invalid if the transaction ends before the batch is appended."""
     producer.verifier.slow = asyncio.Queue()
     sending = asyncio.ensure_future(producer.send(0))
     on_verified = await producer.verifier.slow.get()
@@ -180,7 +180,14 @@ async def test_a_marker_meanwhile_ends_what_was_verified(producer: Producer) -> 
 
 @pytest.mark.parametrize(
     ("version", "marker_epoch", "code"),
-    [(12, 4, 0), (12, 5, 0), (12, 6, 47), (11, 4, 0), (11, 5, 48), (11, 6, 47)],
+    [
+        (12, 4, ErrorCode.NONE),
+        (12, 5, ErrorCode.NONE),
+        (12, 6, ErrorCode.INVALID_PRODUCER_EPOCH),
+        (11, 4, ErrorCode.NONE),
+        (11, 5, ErrorCode.INVALID_TXN_STATE),
+        (11, 6, ErrorCode.INVALID_PRODUCER_EPOCH),
+    ],
 )
 async def test_the_marker_of_an_earlier_transaction_does_not_end_the_verification(
     producer: Producer, version: int, marker_epoch: int, code: int
@@ -194,29 +201,29 @@ async def test_the_marker_of_an_earlier_transaction_does_not_end_the_verificatio
     assert await sending == [code]
 
 
-async def test_the_first_sequence_of_a_transaction(producer: Producer) -> None:
+async def test_first_sequence_of_a_transaction_is_validated(producer: Producer) -> None:
     out_of_order = int(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
-    # Whose transactions have epochs of their own begins with 0.
+    # A version 2 producer must start each epoch with sequence 0.
     assert await producer.send(3, version=12) == [out_of_order]
     assert await producer.send(0, version=12) == [0]
-    # Once a lower one was seen, older clients may not begin with a higher one.
+    # An older client may not start above a sequence that the leader has already seen.
     assert await producer.end() == 0
-    assert await producer.send(0) == [0]  # a copy of the first
+    assert await producer.send(0) == [0]  # This duplicates the first batch.
     assert await producer.send(1) == [out_of_order]
 
 
-async def test_batches_outside_of_the_open_transaction(producer: Producer) -> None:
+async def test_non_transactional_batch_is_rejected_during_a_transaction(producer: Producer) -> None:
     assert await producer.send(0) == [0]
     assert await producer.send(1, transactional=False) == [int(ErrorCode.INVALID_TXN_STATE)]
     assert await producer.send(0, producer=8, transactional=False) == [0]
 
 
-async def test_markers_by_their_epoch(producer: Producer) -> None:
-    """Each transaction of a newer client has an epoch, and its marker the next one."""
+async def test_marker_epochs_are_validated(producer: Producer) -> None:
+    """In transaction version 2, a marker must have a higher epoch than its transaction."""
     old = int(ErrorCode.INVALID_PRODUCER_EPOCH)
     assert await producer.send(0, epoch=3) == [0]
     assert await producer.end(2) == old
-    assert await producer.end(-1) == -1
+    assert await producer.end(-1) == ErrorCode.UNKNOWN_SERVER_ERROR
     assert await producer.end(3, version=2) == old
     assert await producer.end(4, version=2) == 0
     assert await producer.end(4, version=2) == 0
@@ -239,7 +246,7 @@ async def test_committed_readers_stop_at_the_open_transaction(producer: Producer
 
 
 async def test_a_committed_reader_waits_for_the_end_of_the_transaction(producer: Producer) -> None:
-    """Records that he may not see yet do not wake him."""
+    """Records of an open transaction do not complete a waiting read_committed fetch."""
     fetching = asyncio.ensure_future(producer.fetch(max_wait_ms=60_000))
     for sequence in range(3):
         assert await producer.send(sequence) == [0]
@@ -251,7 +258,7 @@ async def test_a_committed_reader_waits_for_the_end_of_the_transaction(producer:
     assert data.records
 
 
-async def test_aborted_transactions_behind_what_is_read_are_not_told(producer: Producer) -> None:
+async def test_aborted_transactions_after_the_fetched_range_are_omitted(producer: Producer) -> None:
     for epoch in range(300):
         assert await producer.send(0, epoch=epoch) == [0]
         await producer.end(epoch, commit=False)
@@ -261,8 +268,8 @@ async def test_aborted_transactions_behind_what_is_read_are_not_told(producer: P
     assert last.first_offset == 598
 
 
-async def test_records_deleted_under_a_transaction(producer: Producer) -> None:
-    """The last stable offset is where a batch begins, be it below the log start."""
+async def test_last_stable_offset_after_deleting_transactional_records(producer: Producer) -> None:
+    """The last stable offset is the start of a batch, even if that is below the log start."""
     log = producer.cluster.replicas.partition("orders", 0).log
     producer.cluster.append("orders", NOW_MS, index=0)
     batch = build_batch(

@@ -1,7 +1,6 @@
-"""Transactions by the bytes of their requests: one broker, real logs of Kafka's own topics.
+"""Tests of the transaction APIs with encoded requests and real logs of the internal topics.
 
-The producers here add their partitions themselves, as all did before Kafka 4.0, unless a test says
-otherwise.
+Unless a test says otherwise, producers add their partitions themselves, as before Kafka 4.0.
 """
 
 from typing import Any
@@ -28,7 +27,7 @@ Producer = tuple[int, int]
 
 @pytest.fixture
 async def ready(cluster: Any) -> Any:
-    """A cluster with topic `t` of two partitions, and coordinators."""
+    """A cluster with running coordinators and a topic `t` of two partitions."""
     cluster.add_topic("t", 2)
     cluster.add_topic(OFFSETS, 3)
     cluster.add_topic(STATE, 2)
@@ -48,7 +47,7 @@ async def init(cluster: Any, version: int = 5, **fields: Any) -> Any:
 
 async def new_producer(cluster: Any) -> Producer:
     answer = await init(cluster)
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     return answer.producer_id, answer.producer_epoch
 
 
@@ -87,11 +86,11 @@ async def end(cluster: Any, producer: Producer, *, commit: bool = True, version:
 async def state(cluster: Any) -> tuple[str, list[tuple[str, list[int]]]]:
     answer = await cluster.ask(DescribeTransactionsRequest(transactional_ids=[ID]), 0)
     (found,) = answer.transaction_states
-    assert found.error_code == 0
+    assert found.error_code == ErrorCode.NONE
     return found.transaction_state, [(topic.topic, topic.partitions) for topic in found.topics]
 
 
-async def test_the_first_client_has_the_topic_created(cluster: Any) -> None:
+async def test_first_find_coordinator_creates_the_transaction_topic(cluster: Any) -> None:
     request = FindCoordinatorRequest(key_type=1, coordinator_keys=[ID, "other"])
     first = await cluster.ask(request, 4)
     assert {each.error_code for each in first.coordinators} == {
@@ -103,12 +102,12 @@ async def test_the_first_client_has_the_topic_created(cluster: Any) -> None:
     assert [(each.key, each.node_id) for each in found.coordinators] == [(ID, 1), ("other", 1)]
 
 
-async def test_a_transaction_ends_in_all_its_partitions(ready: Any) -> None:
+async def test_commit_writes_a_marker_to_every_partition(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await state(ready) == ("Empty", [])
     assert await add(ready, producer, ("t", 0), ("t", 1)) == {("t", 0): 0, ("t", 1): 0}
     assert await state(ready) == ("Ongoing", [("t", [0, 1])])
-    assert (await end(ready, producer)).error_code == 0
+    assert (await end(ready, producer)).error_code == ErrorCode.NONE
     assert await state(ready) == ("CompleteCommit", [])
     for index in (0, 1):
         log = ready.replicas.partition("t", index).log
@@ -118,10 +117,13 @@ async def test_a_transaction_ends_in_all_its_partitions(ready: Any) -> None:
 
 async def test_a_client_cannot_add_an_internal_topic(ready: Any) -> None:
     producer = await new_producer(ready)
-    assert await add(ready, producer, ("t", 0), (OFFSETS, 0)) == {("t", 0): 55, (OFFSETS, 0): 29}
+    assert await add(ready, producer, ("t", 0), (OFFSETS, 0)) == {
+        ("t", 0): ErrorCode.OPERATION_NOT_ATTEMPTED,
+        (OFFSETS, 0): ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    }
 
 
-async def test_one_unknown_partition_keeps_the_others_out(ready: Any) -> None:
+async def test_one_unknown_partition_prevents_adding_the_others(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await add(ready, producer, ("t", 0), ("t", 9)) == {
         ("t", 0): int(ErrorCode.OPERATION_NOT_ATTEMPTED),
@@ -130,8 +132,10 @@ async def test_one_unknown_partition_keeps_the_others_out(ready: Any) -> None:
     assert await state(ready) == ("Empty", [])
 
 
-@pytest.mark.parametrize(("version", "code"), [(1, 47), (2, 90)])
-async def test_old_clients_know_a_fenced_producer_by_another_code(
+@pytest.mark.parametrize(
+    ("version", "code"), [(1, ErrorCode.INVALID_PRODUCER_EPOCH), (2, ErrorCode.PRODUCER_FENCED)]
+)
+async def test_old_versions_report_fencing_as_invalid_producer_epoch(
     ready: Any, version: int, code: int
 ) -> None:
     zombie = await new_producer(ready)
@@ -146,8 +150,10 @@ async def test_old_clients_know_a_fenced_producer_by_another_code(
     assert again.error_code == code
 
 
-@pytest.mark.parametrize(("version", "code"), [(4, 48), (5, 120)])
-async def test_brokers_ask_for_many_transactions_at_once(
+@pytest.mark.parametrize(
+    ("version", "code"), [(4, ErrorCode.INVALID_TXN_STATE), (5, ErrorCode.TRANSACTION_ABORTABLE)]
+)
+async def test_brokers_can_verify_several_transactions_in_one_request(
     ready: Any, version: int, code: int
 ) -> None:
     producer = await new_producer(ready)
@@ -167,16 +173,16 @@ async def test_brokers_ask_for_many_transactions_at_once(
     )
     known, unknown = (await ready.ask(request, version)).results_by_transaction
     assert codes(known.topic_results) == {("t", 0): 0, ("t", 1): code}
-    assert set(codes(unknown.topic_results).values()) == {49}
+    assert set(codes(unknown.topic_results).values()) == {ErrorCode.INVALID_PRODUCER_ID_MAPPING}
     assert await state(ready) == ("Ongoing", [("t", [0])])
 
 
-async def test_transactions_are_listed_by_what_is_asked_for(ready: Any) -> None:
+async def test_list_transactions_applies_its_filters(ready: Any) -> None:
     await new_producer(ready)
 
     async def listed(**fields: Any) -> Any:
         answer = await ready.ask(ListTransactionsRequest(**fields), 2)
-        assert answer.error_code == 0
+        assert answer.error_code == ErrorCode.NONE
         return [each.transactional_id for each in answer.transaction_states]
 
     assert await listed() == [ID]
@@ -189,6 +195,6 @@ async def test_transactions_are_listed_by_what_is_asked_for(ready: Any) -> None:
     assert broken.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
 
 
-async def test_an_unknown_id_is_said_to_be_unknown(ready: Any) -> None:
+async def test_unknown_transactional_id_is_not_found(ready: Any) -> None:
     answer = await ready.ask(DescribeTransactionsRequest(transactional_ids=["nobody"]), 0)
     assert answer.transaction_states[0].error_code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND

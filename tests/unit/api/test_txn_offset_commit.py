@@ -1,4 +1,4 @@
-"""A group's offsets in transactions: hidden until a marker, and whose commit counts then."""
+"""Tests of when offsets that are committed in a transaction become visible."""
 
 import asyncio
 from typing import Any
@@ -62,7 +62,7 @@ async def commit(cluster: Any, offset: int) -> None:
 
 
 async def fetch(cluster: Any, *, stable: bool = False) -> tuple[int, int]:
-    """(offset, error code) of partition 0."""
+    """Return the committed offset and error code of partition 0."""
     topics = [OffsetFetchRequestTopics(name="t", partition_indexes=[0])]
     request = OffsetFetchRequest(
         groups=[OffsetFetchRequestGroup(group_id="g", topics=topics)], require_stable=stable
@@ -75,14 +75,14 @@ async def test_offsets_are_hidden_until_the_commit(ready: Any) -> None:
     producer = await new_producer(ready)
     await commit(ready, 3)
     assert await stage(ready, producer, 7) == 0
-    assert (await state(ready))[0] == "Ongoing", "added without being asked to"
+    assert (await state(ready))[0] == "Ongoing", "the broker adds the offsets partition"
     assert await fetch(ready) == (3, 0)
     assert await fetch(ready, stable=True) == (-1, UNSTABLE)
-    assert (await end(ready, producer, version=5)).error_code == 0
+    assert (await end(ready, producer, version=5)).error_code == ErrorCode.NONE
     assert await fetch(ready, stable=True) == (7, 0)
 
 
-async def test_offsets_of_an_aborted_transaction_never_were(ready: Any) -> None:
+async def test_offsets_of_an_aborted_transaction_are_discarded(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await stage(ready, producer, 7) == 0
     await end(ready, producer, commit=False, version=5)
@@ -90,11 +90,13 @@ async def test_offsets_of_an_aborted_transaction_never_were(ready: Any) -> None:
 
 
 @pytest.mark.parametrize("moves", [False, True])
-async def test_the_commit_that_came_later_counts(ready: Any, moves: bool) -> None:
+async def test_later_plain_commit_supersedes_a_transactional_commit(
+    ready: Any, moves: bool
+) -> None:
     producer = await new_producer(ready)
     assert await stage(ready, producer, 7) == 0
     await commit(ready, 9)
-    if moves:  # the next coordinator knows what the log says
+    if moves:  # The new coordinator loads the state from the log.
         ready.services.groups.close()
         ready.services.groups.start()
     assert await fetch(ready) == (9, 0)
@@ -103,7 +105,7 @@ async def test_the_commit_that_came_later_counts(ready: Any, moves: bool) -> Non
     assert await fetch(ready, stable=True) == (9, 0)
 
 
-async def test_of_two_transactions_the_later_record_counts(ready: Any) -> None:
+async def test_later_record_wins_between_two_transactions(ready: Any) -> None:
     first = await new_producer(ready)
     answer = await ready.ask(
         InitProducerIdRequest(transactional_id="second", transaction_timeout_ms=60_000), 5
@@ -125,17 +127,19 @@ async def test_of_two_transactions_the_later_record_counts(ready: Any) -> None:
     assert await fetch(ready, stable=True) == (10, 0)
 
 
-async def test_a_deleted_group_does_not_come_back(ready: Any) -> None:
+async def test_marker_does_not_restore_a_deleted_group(ready: Any) -> None:
     producer = await new_producer(ready)
     assert await stage(ready, producer, 7) == 0
     deleted = await ready.ask(DeleteGroupsRequest(groups_names=["g"]), 2)
-    assert deleted.results[0].error_code == 0
+    assert deleted.results[0].error_code == ErrorCode.NONE
     assert await fetch(ready, stable=True) == (-1, 0)
     await end(ready, producer, version=5)
     assert await fetch(ready, stable=True) == (-1, 0)
 
 
-@pytest.mark.parametrize(("version", "code"), [(3, 48), (4, 120)])
+@pytest.mark.parametrize(
+    ("version", "code"), [(3, ErrorCode.INVALID_TXN_STATE), (4, ErrorCode.TRANSACTION_ABORTABLE)]
+)
 async def test_producers_before_kafka_4_add_the_group_first(
     ready: Any, version: int, code: int
 ) -> None:
@@ -147,13 +151,13 @@ async def test_producers_before_kafka_4_add_the_group_first(
 @pytest.mark.parametrize(
     ("generation", "member", "instance", "code"),
     [
-        (-1, "", None, 0),
-        (1, "right", None, 0),
-        (2, "right", None, 22),
-        (-1, "right", None, 22),
-        (1, "", None, 25),
-        (1, "wrong", None, 25),
-        (1, "right", "static", 25),
+        (-1, "", None, ErrorCode.NONE),
+        (1, "right", None, ErrorCode.NONE),
+        (2, "right", None, ErrorCode.ILLEGAL_GENERATION),
+        (-1, "right", None, ErrorCode.ILLEGAL_GENERATION),
+        (1, "", None, ErrorCode.UNKNOWN_MEMBER_ID),
+        (1, "wrong", None, ErrorCode.UNKNOWN_MEMBER_ID),
+        (1, "right", "static", ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
 async def test_the_consumer_must_belong_to_the_generation(
@@ -182,13 +186,16 @@ async def test_the_consumer_must_belong_to_the_generation(
     assert await fetch(ready, stable=True) == ((-1, UNSTABLE) if code == 0 else (-1, 0))
 
 
-async def test_nobody_has_a_generation_of_an_unknown_group(ready: Any) -> None:
+async def test_generation_of_an_unknown_group_is_rejected(ready: Any) -> None:
     producer = await new_producer(ready)
-    assert await stage(ready, producer, 7, generation_id=1, member_id="m") == 22
+    assert (
+        await stage(ready, producer, 7, generation_id=1, member_id="m")
+        == ErrorCode.ILLEGAL_GENERATION
+    )
 
 
-async def test_a_group_whose_partition_is_not_open_yet(ready: Any) -> None:
-    """The topic has just been created: the producer looks for the coordinator again."""
+async def test_offsets_partition_that_is_not_open_yet_gets_not_coordinator(ready: Any) -> None:
+    """Just after the offsets topic is created, the producer must find the coordinator again."""
     producer = await new_producer(ready)
     ready.replicas.partitions = {
         name: partition
@@ -199,11 +206,11 @@ async def test_a_group_whose_partition_is_not_open_yet(ready: Any) -> None:
 
 
 async def stage_with_a_late_verification(cluster: Any, producer: Producer) -> tuple[Any, Any]:
-    """The commit under way, and what delivers the consent of its transaction coordinator."""
+    """Start a commit and return it with the callback that completes its verification."""
     request = AddOffsetsToTxnRequest(
         transactional_id=ID, producer_id=producer[0], producer_epoch=producer[1], group_id="g"
     )
-    assert (await cluster.ask(request, 3)).error_code == 0
+    assert (await cluster.ask(request, 3)).error_code == ErrorCode.NONE
     verifier = cluster.services.transaction_managers.verifier = Verifier()
     verifier.slow = asyncio.Queue()
     staging = asyncio.ensure_future(stage(cluster, producer, 7, version=4))

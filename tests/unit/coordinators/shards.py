@@ -1,4 +1,4 @@
-"""Partitions of __consumer_offsets on a real log, shards on them, and who asks them."""
+"""Test helpers that run group coordinator shards on real `__consumer_offsets` logs."""
 
 import asyncio
 from pathlib import Path
@@ -32,29 +32,29 @@ from minikafka.server.settings.topic import TopicSettings
 ME, OTHER = 1, 2
 
 
-class Asked:
-    """A waiter that notes down its answer."""
+class RecordingWaiter:
+    """A `Waiter` that stores its response or error."""
 
     def __init__(self) -> None:
         self.response: Any = None
         self.error: ErrorCode | None = None
-        self.told = asyncio.Event()
+        self.answered = asyncio.Event()
 
     def answer(self, response: Any) -> None:
         self.response = response
-        self.told.set()
+        self.answered.set()
 
     def fail(self, error: KafkaError) -> None:
         self.error = error.code
-        self.told.set()
+        self.answered.set()
 
     async def wait(self) -> None:
         async with asyncio.timeout(5):
-            await self.told.wait()
+            await self.answered.wait()
 
 
-class Room:
-    """One partition of __consumer_offsets, with one or two replicas, and shards on it."""
+class ShardEnvironment:
+    """One partition of `__consumer_offsets` with a real log, on which tests can create shards."""
 
     def __init__(self, directory: Path, index: int = 0, **settings: str) -> None:
         self.settings = BrokerSettings.parse(
@@ -110,7 +110,7 @@ class Room:
         )
 
     def shard(self) -> CoordinatorContext[GroupCoordinatorShard]:
-        """One that is loaded as far as a single piece goes."""
+        """Create a shard and run its first loading step."""
         made = CoordinatorContext("test", self.partition, self.make_shard, self.broker, self.config)
         made.load_piece()
         return made
@@ -128,7 +128,7 @@ def commit(
     partitions: int = 1,
     metadata: str = "",
     group_id: str = "g",
-) -> Asked:
+) -> RecordingWaiter:
     request = OffsetCommitRequest(
         group_id=group_id,
         topics=[
@@ -143,38 +143,38 @@ def commit(
             )
         ],
     )
-    asked = Asked()
+    waiter = RecordingWaiter()
     shard.write(
-        asked, lambda groups, decision, now: groups.commit(request, 9, asked, decision, now)
+        waiter, lambda groups, decision, now: groups.commit(request, 9, waiter, decision, now)
     )
-    return asked
+    return waiter
 
 
-def join(shard: CoordinatorContext[GroupCoordinatorShard], group_id: str) -> Asked:
-    """A new group's first member, which waits for others."""
+def join(shard: CoordinatorContext[GroupCoordinatorShard], group_id: str) -> RecordingWaiter:
+    """Send the JoinGroup of a new group's first member, which waits for the initial delay."""
     request = JoinGroupRequest(
         group_id=group_id,
         session_timeout_ms=10_000,
         protocol_type="consumer",
         protocols=[JoinGroupRequestProtocol(name="range", metadata=b"")],
     )
-    asked, client = Asked(), Client("c", "/127.0.0.1", 3)
+    waiter, client = RecordingWaiter(), Client("c", "/127.0.0.1", 3)
     shard.write(
-        asked, lambda groups, decision, now: groups.join(request, client, asked, decision, now)
+        waiter, lambda groups, decision, now: groups.join(request, client, waiter, decision, now)
     )
-    return asked
+    return waiter
 
 
-def fetch(shard: CoordinatorContext[GroupCoordinatorShard]) -> Asked:
-    asked = Asked()
+def fetch(shard: CoordinatorContext[GroupCoordinatorShard]) -> RecordingWaiter:
+    waiter = RecordingWaiter()
     wanted = OffsetFetchRequestGroup(group_id="g", topics=None)
-    shard.read(asked, lambda groups: groups.fetch_offsets(wanted, require_stable=False))
-    return asked
+    shard.read(waiter, lambda groups: groups.fetch_offsets(wanted, require_stable=False))
+    return waiter
 
 
-def committed(asked: Asked) -> list[int]:
+def committed(waiter: RecordingWaiter) -> list[int]:
     return [
         partition.committed_offset
-        for topic in asked.response.topics
+        for topic in waiter.response.topics
         for partition in topic.partitions
     ]

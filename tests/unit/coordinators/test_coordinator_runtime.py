@@ -1,4 +1,4 @@
-"""Which partition is whose, as clients compute it; shards come and go with leadership."""
+"""Tests that keys map to partitions as in Kafka, and that shards follow partition leadership."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -6,7 +6,16 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from unit.coordinators.shards import ME, OTHER, Asked, Room, commit, committed, fetch
+from harness.waiting import eventually
+from unit.coordinators.shards import (
+    ME,
+    OTHER,
+    RecordingWaiter,
+    ShardEnvironment,
+    commit,
+    committed,
+    fetch,
+)
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.list_groups import ListedGroup
@@ -46,8 +55,8 @@ def test_java_hash(text: str, value: int) -> None:
     ("group", "partition"),
     [("a", 47), ("group-7", 5), ("group-1-0", 4), ("group-2-0", 43), ("polygenelubricants", 0)],
 )
-def test_a_group_is_where_apache_kafka_has_it(group: str, partition: int) -> None:
-    """As Kafka 4.3 was seen to choose among 50; the hashes of the last three are negative."""
+def test_group_maps_to_the_same_partition_as_in_kafka(group: str, partition: int) -> None:
+    """Kafka 4.3 chose these partitions out of 50. The last three hashes are negative."""
     assert partition_for(group, 50) == partition
 
 
@@ -56,23 +65,25 @@ HOUR_MS = 3_600_000
 
 
 class Broker:
-    """Two partitions of the topic, replicas of this broker, and their coordinator."""
+    """A coordinator runtime with two local partitions of `__consumer_offsets`."""
 
     def __init__(self, directory: Path) -> None:
-        self.rooms = [Room(directory, index, offsets_retention_minutes="60") for index in (0, 1)]
+        self.environments = [
+            ShardEnvironment(directory, index, offsets_retention_minutes="60") for index in (0, 1)
+        ]
         self.image = MetadataImage()
-        self.clock = AgeClock(asyncio.get_running_loop(), self.rooms[0].wall_clock)
+        self.clock = AgeClock(asyncio.get_running_loop(), self.environments[0].wall_clock)
         self.runtime = self.new_runtime()
 
     def new_runtime(self) -> CoordinatorRuntime[GroupCoordinatorShard]:
-        room = self.rooms[0]
-        parts = room.broker._replace(image=self.image, replicas=self, age_clock=self.clock)
-        return CoordinatorRuntime(TOPIC, room.make_shard, parts, room.config)
+        environment = self.environments[0]
+        parts = environment.broker._replace(image=self.image, replicas=self, age_clock=self.clock)
+        return CoordinatorRuntime(TOPIC, environment.make_shard, parts, environment.config)
 
     def partition(self, topic: str, index: int) -> Partition:
         if index not in range(2):
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        return self.rooms[index].partition
+        return self.environments[index].partition
 
     def storage_failed(self, partition: Partition, error: OSError) -> None:
         raise error
@@ -96,25 +107,21 @@ class Broker:
         self.runtime.publish(self.image, delta)
 
     def moved(self, index: int) -> None:
-        """What the runtime hears after the replica has been told."""
+        """Notify the runtime that a partition's leadership has changed."""
         delta = MetadataDelta()
         delta.changed_partitions.add((TOPIC, index))
         self.runtime.publish(self.image, delta)
 
     async def loaded(self) -> None:
-        async with asyncio.timeout(30):
-            while True:
-                if ErrorCode.COORDINATOR_LOAD_IN_PROGRESS not in self.groups():
-                    return
-                await asyncio.sleep(0)
+        await eventually(lambda: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS not in self.groups())
 
     def groups(self) -> list[list[ListedGroup] | ErrorCode]:
-        """What each shard says when it is asked for its groups."""
+        """Return each shard's list of groups, or its error code."""
         answers = []
         for coordinator in self.runtime.contexts():
-            asked = Asked()
-            coordinator.read(asked, lambda groups: list(groups.list_groups((), ())))
-            answers.append(asked.response if asked.error is None else asked.error)
+            waiter = RecordingWaiter()
+            coordinator.read(waiter, lambda groups: list(groups.list_groups((), ())))
+            answers.append(waiter.response if waiter.error is None else waiter.error)
         return answers
 
 
@@ -124,49 +131,49 @@ async def broker(tmp_path: Path) -> AsyncIterator[Broker]:
     yield made
     made.runtime.close()
     made.clock.close()
-    for room in made.rooms:
-        room.log.close(clean=False)
+    for environment in made.environments:
+        environment.log.close(clean=False)
 
 
-async def test_shards_come_with_the_topic_before_anybody_asks(broker: Broker) -> None:
+async def test_shards_are_created_with_the_topic(broker: Broker) -> None:
     broker.runtime.start()
     assert broker.groups() == []
     broker.create_topic()
     assert broker.groups() == [[], []]
 
 
-async def test_offsets_expire_although_nobody_asks(broker: Broker) -> None:
+async def test_offsets_expire_without_requests(broker: Broker) -> None:
     broker.create_topic()
-    commit(broker.rooms[0].shard(), 5)
+    commit(broker.environments[0].shard(), 5)
     broker.runtime.start()
-    end_offset = broker.rooms[0].log.log_end_offset
+    end_offset = broker.environments[0].log.log_end_offset
     await broker.clock.advance(HOUR_MS)
     await broker.clock.advance(HOUR_MS)
-    assert broker.rooms[0].log.log_end_offset > end_offset
-    assert committed(fetch(broker.rooms[0].shard())) == []
+    assert broker.environments[0].log.log_end_offset > end_offset
+    assert committed(fetch(broker.environments[0].shard())) == []
 
 
 @pytest.mark.parametrize("is_loading", [False, True])
-async def test_what_was_committed_goes_with_its_topic(broker: Broker, is_loading: bool) -> None:
-    """Who reads a new topic of that name would begin in its midst."""
+async def test_offsets_are_deleted_with_their_topic(broker: Broker, is_loading: bool) -> None:
+    """Otherwise a consumer of a new topic with the same name would start at a stale offset."""
     broker.create_topic()
     topic_id = UUID(int=8)
     broker.publish(TopicRecord(name="t", topic_id=topic_id))
-    room = broker.rooms[0]
-    commit(room.shard(), 5)
+    environment = broker.environments[0]
+    commit(environment.shard(), 5)
     broker.runtime.start()
     if not is_loading:
         await broker.loaded()
     broker.publish(RemoveTopicRecord(topic_id=topic_id))
     await broker.loaded()
-    assert committed(fetch(room.shard())) == []
+    assert committed(fetch(environment.shard())) == []
 
 
 async def test_shards_are_loaded_one_after_the_other(broker: Broker) -> None:
     broker.create_topic()
-    for room in broker.rooms:
+    for environment in broker.environments:
         for offset in range(40):
-            commit(room.shard(), offset, partitions=100, metadata="x" * 200)
+            commit(environment.shard(), offset, partitions=100, metadata="x" * 200)
     broker.runtime.start()
     loading = [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS] * 2
     assert broker.groups() == loading
@@ -181,17 +188,17 @@ async def test_shards_are_loaded_one_after_the_other(broker: Broker) -> None:
     assert first == second
 
 
-async def test_a_shard_goes_and_comes_with_leadership(broker: Broker) -> None:
+async def test_shards_follow_partition_leadership(broker: Broker) -> None:
     broker.create_topic()
     broker.runtime.start()
-    room = broker.rooms[1]
-    room.partition.apply(
+    environment = broker.environments[1]
+    environment.partition.apply(
         PartitionImage(
             replicas=[ME, OTHER], isr=[OTHER], leader=OTHER, leader_epoch=1, partition_epoch=1
         )
     )
     broker.moved(1)
     assert len(broker.groups()) == 1
-    room.lead([ME], epoch=2)
+    environment.lead([ME], epoch=2)
     broker.moved(1)
     assert broker.groups() == [[], []]

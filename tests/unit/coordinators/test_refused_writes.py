@@ -1,4 +1,4 @@
-"""A write that the log refuses is noticed by nobody but who asked for it, and leaves no trace."""
+"""Tests that a failed append affects only its own request and leaves no state behind."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -7,7 +7,14 @@ from typing import Any
 
 import pytest
 from harness.waiting import eventually
-from unit.coordinators.shards import Asked, Room, commit, committed, fetch, join
+from unit.coordinators.shards import (
+    RecordingWaiter,
+    ShardEnvironment,
+    commit,
+    committed,
+    fetch,
+    join,
+)
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -27,8 +34,8 @@ SUBSCRIPTION = b"\0\0\0\0\0\1\0\1t\xff\xff\xff\xff"
 
 
 @pytest.fixture
-async def room(tmp_path: Path) -> Any:
-    made = Room(
+async def environment(tmp_path: Path) -> Any:
+    made = ShardEnvironment(
         tmp_path,
         group_consumer_session_timeout_ms="50",
         group_consumer_min_session_timeout_ms="50",
@@ -41,71 +48,71 @@ async def room(tmp_path: Path) -> Any:
 
 
 @contextmanager
-def refusing_writes(room: Room) -> Iterator[None]:
-    """The ISR is below its minimum."""
-    usual, room.partition.effective_min_isr = room.partition.effective_min_isr, 2
+def refusing_writes(environment: ShardEnvironment) -> Iterator[None]:
+    """Make appends fail by raising the minimum ISR above the size of the ISR."""
+    usual, environment.partition.effective_min_isr = environment.partition.effective_min_isr, 2
     yield
-    room.partition.effective_min_isr = usual
+    environment.partition.effective_min_isr = usual
 
 
-def beat(shard: Shard, member_id: str, epoch: int, group_id: str = "new") -> Asked:
+def beat(shard: Shard, member_id: str, epoch: int, group_id: str = "new") -> RecordingWaiter:
     request = ConsumerGroupHeartbeatRequest(
         group_id=group_id, member_id=member_id, member_epoch=epoch
     )
     if not epoch:
         request.rebalance_timeout_ms = 10_000
         request.subscribed_topic_names, request.topic_partitions = ["t"], []
-    asked, client = Asked(), Client("c", "/127.0.0.1", 1)
+    waiter, client = RecordingWaiter(), Client("c", "/127.0.0.1", 1)
     shard.write(
-        asked,
+        waiter,
         lambda groups, decision, now: heartbeat(
-            groups.state, request, client, asked, decision, now
+            groups.state, request, client, waiter, decision, now
         ),
     )
-    return asked
+    return waiter
 
 
 def groups(shard: Shard) -> list[tuple[str, str, str]]:
-    asked = Asked()
-    shard.read(asked, lambda each: list(each.list_groups((), ())))
-    return [(each.group_id, each.group_type, each.group_state) for each in asked.response]
+    waiter = RecordingWaiter()
+    shard.read(waiter, lambda each: list(each.list_groups((), ())))
+    return [(each.group_id, each.group_type, each.group_state) for each in waiter.response]
 
 
-async def test_a_group_whose_first_record_is_refused_was_never_there(room: Room) -> None:
-    shard = room.shard()
+async def test_group_is_discarded_if_its_first_append_fails(environment: ShardEnvironment) -> None:
+    shard = environment.shard()
     neighbour = join(shard, "neighbour")
-    with refusing_writes(room):
+    with refusing_writes(environment):
         assert join(shard, "g").error is ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert [group_id for group_id, *_ in groups(shard)] == ["neighbour"]
     again = join(shard, "g")
     assert again.error is neighbour.error is None
-    assert not again.told.is_set()
+    assert not again.answered.is_set()
     shard.close()
 
 
-async def test_what_no_record_can_hold_is_told_to_who_asked(room: Room) -> None:
-    shard = room.shard()
+async def test_unencodable_record_fails_only_its_own_request(environment: ShardEnvironment) -> None:
+    shard = environment.shard()
     neighbour = join(shard, "neighbour")
     partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=1)
     request = OffsetCommitRequest(
         group_id="g" * 40_000,
         topics=[OffsetCommitRequestTopic(name="t", partitions=[partition])],
     )
-    asked = Asked()
-    shard.write(asked, lambda each, decision, now: each.commit(request, 9, asked, decision, now))
-    assert asked.error is ErrorCode.UNKNOWN_SERVER_ERROR
+    waiter = RecordingWaiter()
+    shard.write(waiter, lambda each, decision, now: each.commit(request, 9, waiter, decision, now))
+    assert waiter.error is ErrorCode.UNKNOWN_SERVER_ERROR
     assert commit(shard, 5).response is not None
-    assert not neighbour.told.is_set()
+    assert not neighbour.answered.is_set()
     shard.close()
 
 
-async def test_one_record_too_large_keeps_the_others_of_its_request_out_of_the_log(
-    room: Room,
+async def test_oversized_record_prevents_the_whole_append(
+    environment: ShardEnvironment,
 ) -> None:
-    shard = room.shard()
+    shard = environment.shard()
     commit(shard, 5, partitions=3)
-    end_offset = room.log.log_end_offset
-    asked = Asked()
+    end_offset = environment.log.log_end_offset
+    waiter = RecordingWaiter()
     request = OffsetCommitRequest(
         group_id="g",
         topics=[
@@ -120,38 +127,38 @@ async def test_one_record_too_large_keeps_the_others_of_its_request_out_of_the_l
             )
         ],
     )
-    shard.write(asked, lambda each, decision, now: each.commit(request, 9, asked, decision, now))
-    assert asked.error is ErrorCode.UNKNOWN_SERVER_ERROR
-    assert room.log.log_end_offset == end_offset
+    shard.write(waiter, lambda each, decision, now: each.commit(request, 9, waiter, decision, now))
+    assert waiter.error is ErrorCode.UNKNOWN_SERVER_ERROR
+    assert environment.log.log_end_offset == end_offset
     assert committed(fetch(shard)) == [5] * 3
 
 
-async def test_a_member_that_fell_silent_is_taken_out_as_soon_as_the_log_takes_it(
-    room: Room, caplog: pytest.LogCaptureFixture
+async def test_timed_out_member_is_removed_once_appends_succeed(
+    environment: ShardEnvironment, caplog: pytest.LogCaptureFixture
 ) -> None:
-    shard = room.shard()
+    shard = environment.shard()
     assert beat(shard, "m", 0).error is None
-    with refusing_writes(room):
+    with refusing_writes(environment):
         await eventually(lambda: "could not append coordinator records" in caplog.text)
         assert groups(shard) == [("new", "consumer", "Stable")]
     await eventually(lambda: groups(shard) == [("new", "consumer", "Empty")])
     shard.close()
 
 
-async def test_a_classic_group_goes_on_when_its_upgrade_is_refused(room: Room) -> None:
-    room.settings.group_initial_rebalance_delay_ms = 60_000
-    shard = room.shard()
+async def test_classic_group_survives_a_failed_upgrade(environment: ShardEnvironment) -> None:
+    environment.settings.group_initial_rebalance_delay_ms = 60_000
+    shard = environment.shard()
     request = JoinGroupRequest(
         group_id="g",
         session_timeout_ms=10_000,
         protocol_type="consumer",
         protocols=[JoinGroupRequestProtocol(name="range", metadata=SUBSCRIPTION)],
     )
-    waiting, client = Asked(), Client("c", "/127.0.0.1", 3)
+    waiting, client = RecordingWaiter(), Client("c", "/127.0.0.1", 3)
     shard.write(
         waiting, lambda each, decision, now: each.join(request, client, waiting, decision, now)
     )
-    with refusing_writes(room):
+    with refusing_writes(environment):
         assert beat(shard, "m", 0, "g").error is ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert waiting.error is ErrorCode.COORDINATOR_NOT_AVAILABLE
     waiting.error = None

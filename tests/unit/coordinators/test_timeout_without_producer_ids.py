@@ -1,4 +1,4 @@
-"""An abort in a producer's last epoch needs a new producer id, which a broker may lack."""
+"""Tests a timeout at a producer's last epoch while the broker has no new producer id."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ from minikafka.server.coordinators.transaction.transaction import (
 )
 
 
-def test_it_waits_for_the_next_check_and_holds_up_no_other_timeout() -> None:
+def test_abort_is_retried_without_delaying_other_timeouts() -> None:
     producer_ids: list[int] = []
 
     def new_producer_id() -> int:

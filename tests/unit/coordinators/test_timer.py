@@ -1,4 +1,4 @@
-"""Deadlines: moved without touching the heap, and never early."""
+"""Tests of `CoordinatorTimer`."""
 
 from minikafka.server.coordinators.timer import CoordinatorTimer
 
@@ -10,7 +10,7 @@ def drain(timer: CoordinatorTimer, now_ms: int) -> list[str]:
     return found
 
 
-def test_keys_fall_due_in_order() -> None:
+def test_keys_expire_in_deadline_order() -> None:
     timer = CoordinatorTimer()
     for name, due_ms in (("b", 20), ("a", 10), ("c", 30)):
         timer.schedule((name,), due_ms)
@@ -38,7 +38,7 @@ def test_an_earlier_deadline_replaces_a_later_one() -> None:
     assert drain(timer, 50) == []
 
 
-def test_a_cancelled_key_never_falls_due() -> None:
+def test_cancelled_key_never_expires() -> None:
     timer = CoordinatorTimer()
     timer.schedule(("a",), 10)
     timer.cancel(("a",))

@@ -1,4 +1,4 @@
-"""Server-side assignors: as measured on Apache Kafka 4.3, and what must hold for any group."""
+"""Tests of the `range` and `uniform` assignors: results measured on Kafka 4.3, and invariants."""
 
 from itertools import combinations
 from uuid import UUID
@@ -23,18 +23,18 @@ def members(*ids: str, before: Assignment | None = None, topics: tuple[UUID, ...
     return [Subscriber(each, None, None, topics, before.get(each, {})) for each in ids]
 
 
-def test_range_cuts_topics_into_contiguous_pieces() -> None:
+def test_range_assigns_contiguous_partitions() -> None:
     topics = {T: SubscribedTopic(5)}
     first = by_range.assign(members("C", "A", "B"), topics)
     assert first == {"A": {T: [0, 1]}, "B": {T: [2, 3]}, "C": {T: [4]}}
-    # From scratch: C's partition moves although it could stay.
+    # The previous assignment is ignored, so partitions can move unnecessarily.
     assert by_range.assign(members("A", "C", before=first), topics) == {
         "A": {T: [0, 1, 2]},
         "C": {T: [3, 4]},
     }
 
 
-def test_range_begins_with_static_members_in_the_order_of_their_instances() -> None:
+def test_range_sorts_static_members_first_by_instance_id() -> None:
     group = [
         Subscriber("a", None, None, (T,), {}),
         Subscriber("b", "z", None, (T,), {}),
@@ -47,7 +47,7 @@ def test_range_begins_with_static_members_in_the_order_of_their_instances() -> N
     }
 
 
-def test_range_keeps_equal_topics_together() -> None:
+def test_range_assigns_equal_topics_identically() -> None:
     found = by_range.assign(
         members("A", "B", topics=(T, U)), {T: SubscribedTopic(3), U: SubscribedTopic(3)}
     )
@@ -55,21 +55,21 @@ def test_range_keeps_equal_topics_together() -> None:
 
 
 def moved(before: Assignment, after: Assignment) -> int:
-    def places(assignment: Assignment) -> set:
+    def owned_partitions(assignment: Assignment) -> set:
         return {
             (m, t, p) for m, topics in assignment.items() for t, ps in topics.items() for p in ps
         }
 
-    return len(places(after) - places(before))
+    return len(owned_partitions(after) - owned_partitions(before))
 
 
-def test_uniform_moves_no_more_than_it_must() -> None:
+def test_uniform_moves_as_few_partitions_as_possible() -> None:
     topics = {T: SubscribedTopic(7)}
     one = uniform.assign(members("A"), topics)
     two = uniform.assign(members("A", "B", before=one), topics)
     three = uniform.assign(members("A", "B", "C", before=two), topics)
     assert [moved(one, two), moved(two, three)] == [3, 2]
-    assert two["A"] == {T: [0, 1, 2, 3]}  # the lowest stay
+    assert two["A"] == {T: [0, 1, 2, 3]}  # A keeps its lowest partitions.
     left = uniform.assign(members("B", "C", before=three), topics)
     assert all(set(three[each][T]) <= set(left[each][T]) for each in "BC")
 
@@ -102,7 +102,7 @@ def groups(draw: st.DrawFn) -> tuple[list[Subscriber], dict[UUID, SubscribedTopi
 
 @pytest.mark.parametrize("assign", [by_range.assign, uniform.assign], ids=["range", "uniform"])
 @given(groups())
-def test_every_wanted_partition_has_one_owner_who_wants_it(assign, drawn) -> None:
+def test_every_subscribed_partition_has_exactly_one_subscribed_owner(assign, drawn) -> None:
     group, topics = drawn
     found = assign(group, topics)
     assert found.keys() == {each.member_id for each in group}
@@ -117,7 +117,7 @@ def test_every_wanted_partition_has_one_owner_who_wants_it(assign, drawn) -> Non
 
 
 @given(groups())
-def test_uniform_is_balanced_and_stays_as_it_is(drawn) -> None:
+def test_uniform_is_balanced_and_stable(drawn) -> None:
     group, topics = drawn
     found = uniform.assign(group, topics)
     loads = {member: sum(map(len, topics_of.values())) for member, topics_of in found.items()}

@@ -1,4 +1,4 @@
-"""The assignors of share and streams groups, while members come and go at random."""
+"""Tests of the share and streams assignors while members join and leave at random."""
 
 from __future__ import annotations
 
@@ -15,8 +15,12 @@ from minikafka.server.coordinators.group.assignors.sticky import StreamThread, T
 T, U = UUID(int=1), UUID(int=2)
 
 
-def share(before: Assignment, wishes: dict[str, list[UUID]], sizes: dict[UUID, int]) -> Assignment:
-    members = [Subscriber(m, None, None, ids, before.get(m, {})) for m, ids in wishes.items()]
+def share(
+    before: Assignment, subscriptions: dict[str, list[UUID]], sizes: dict[UUID, int]
+) -> Assignment:
+    members = [
+        Subscriber(m, None, None, ids, before.get(m, {})) for m, ids in subscriptions.items()
+    ]
     return simple.assign(members, {topic_id: range(size) for topic_id, size in sizes.items()})
 
 
@@ -25,29 +29,29 @@ def flat(assignment: Assignment) -> dict[str, list[tuple[UUID, int]]]:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_workers_share_evenly_and_keep_what_they_have(seed: int) -> None:
+def test_share_assignment_is_balanced_and_stable(seed: int) -> None:
     random = Random(seed)
     assignment: Assignment = {}
     for _ in range(20):
         sizes = {T: random.randrange(1, 7), U: random.randrange(3)}
-        wishes = {f"m{n}": [T, U] for n in random.sample(range(20), random.randrange(1, 20))}
-        assignment = share(assignment, wishes, sizes)
+        subscriptions = {f"m{n}": [T, U] for n in random.sample(range(20), random.randrange(1, 20))}
+        assignment = share(assignment, subscriptions, sizes)
         owned = list(flat(assignment).values())
         assert 1 <= min(map(len, owned)) >= max(map(len, owned)) - 1
         assert all(len(set(each)) == len(each) for each in owned)
         readers = Counter(partition for each in owned for partition in each)
         total = sum(sizes.values())
-        assert list(readers.values()) == [-(-len(wishes) // total)] * total
-        assert share(assignment, dict(reversed(wishes.items())), sizes) == assignment
+        assert list(readers.values()) == [-(-len(subscriptions) // total)] * total
+        assert share(assignment, dict(reversed(subscriptions.items())), sizes) == assignment
 
 
-def test_a_worker_that_joins_only_takes() -> None:
+def test_joining_member_does_not_move_partitions_between_the_others() -> None:
     before = share({}, {"a": [T], "b": [T]}, {T: 7})
     after = share(before, {"a": [T], "b": [T], "c": [T]}, {T: 7})
     assert all(set(after[m][T]) < set(before[m][T]) for m in "ab")
 
 
-def test_each_topic_is_spread_over_those_that_want_it() -> None:
+def test_each_topic_is_spread_over_its_subscribers() -> None:
     assignment = share({}, {"a": [T], "b": [T, U], "c": [U], "d": [UUID(int=3)]}, {T: 4, U: 1})
     counts = {m: {t: len(each) for t, each in owned.items()} for m, owned in assignment.items()}
     assert counts == {"a": {T: 2}, "b": {T: 2, U: 1}, "c": {U: 1}, "d": {}}
@@ -71,8 +75,8 @@ def check_threads(
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_tasks_are_even_and_sticky_and_standbys_in_other_processes(seed: int) -> None:
-    """Also KAFKA-20899: a standby was left out though a process could have had it."""
+def test_tasks_are_balanced_and_sticky_with_standbys_in_other_processes(seed: int) -> None:
+    """This also covers KAFKA-20899, in which a standby was omitted although a process was free."""
     random = Random(seed)
     stateful = tasks_of("0", random.randrange(1, 12))
     tasks, wanted = stateful + tasks_of("1", random.randrange(5)), random.randrange(3)
@@ -92,7 +96,7 @@ def test_tasks_are_even_and_sticky_and_standbys_in_other_processes(seed: int) ->
         threads = after
 
 
-def test_a_task_goes_where_its_standby_is() -> None:
+def test_task_is_assigned_to_the_member_with_its_standby() -> None:
     tasks = tasks_of("0", 4)
     before = {
         "a": StreamThread("p", [tasks[0]], [tasks[3]]),

@@ -1,4 +1,4 @@
-"""Consumer groups without a broker: a shard, its log, topics, two clocks, and members of it."""
+"""Test helpers that run a group coordinator shard with a fake log and clock and no broker."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ GROUP_RESOURCE = 32
 
 
 class Waiter:
-    """Keeps its answer."""
+    """A `Waiter` that stores its response."""
 
     response: Any = None
 
@@ -41,7 +41,7 @@ class Waiter:
 
 
 class Bench:
-    """Decides, appends to `log` as bytes, and replays, as the runtime does."""
+    """Runs a shard like the runtime does, appending its encoded records to the list `log`."""
 
     def __init__(self, **settings: str) -> None:
         values = {key.replace("_", "."): value for key, value in settings.items()}
@@ -60,7 +60,7 @@ class Bench:
     # -- the cluster ------------------------------------------------------------------------------
 
     def add_topic(self, name: str, partitions: int, racks: dict[int, str] | None = None) -> UUID:
-        """Without `racks` all replicas are on one broker; else the one of each partition's rack."""
+        """Create a topic. `racks` maps each partition to the rack of its only replica."""
         topic_id = uuid5(UUID(int=self.now_ms), name)
         for rack in dict.fromkeys((racks or {}).values()):
             broker_id = int(rack.removeprefix("r"))
@@ -102,7 +102,7 @@ class Bench:
     # -- the log ----------------------------------------------------------------------------------
 
     def decide(self, operation: Any) -> Any:
-        """Carry an operation out; the error that it raised, if any."""
+        """Run an operation and return the `KafkaError` that it raised, or None."""
         decision, now = Decision(), CurrentTime(self.now_ms, self.now_ms)
         error = None
         try:
@@ -125,13 +125,13 @@ class Bench:
         return error
 
     def ask(self, operation: Any) -> Any:
-        """The response to a request that is answered at once, or the error that refuses it."""
+        """Run a request that is answered immediately and return its response or error."""
         waiter = Waiter()
         error = self.decide(lambda decision, now: operation(waiter, decision, now))
         return error or waiter.response
 
     def wait(self, ms: int) -> None:
-        """Time goes on; what falls due is done on time."""
+        """Advance the clock by `ms` and fire each timer at its deadline."""
         end = self.now_ms + ms
         while True:
             due = self.shard.next_deadline_ms()
@@ -142,7 +142,7 @@ class Bench:
         self.now_ms = end
 
     def restart(self, *, compacted: bool = False) -> None:
-        """Load the shard anew. Compaction leaves the last record of each key, and no tombstones."""
+        """Reload the shard. With `compacted`, keep only each key's last non-tombstone record."""
         kept = self.log
         if compacted:
             last = {key: position for position, (key, _) in enumerate(self.log)}
@@ -162,7 +162,7 @@ class Bench:
         return describe_consumer_group(self.shard.state, group)
 
     def state(self, group: str = "g") -> tuple[str, int, int]:
-        """(state, group epoch, assignment epoch)"""
+        """Return the group's state, group epoch and assignment epoch."""
         found = self.describe(group)
         return found.group_state, found.group_epoch, found.assignment_epoch
 
@@ -174,7 +174,7 @@ def _replay(shard: GroupCoordinatorShard, key: bytes, value: bytes | None, wall_
 
 
 class ConsumerMember:
-    """A member as a good client is: it takes and gives what it is told, and then says so."""
+    """A well-behaved consumer that confirms each assignment in its next heartbeat."""
 
     def __init__(self, bench: Bench, member_id: str, group: str = "g", **first: Any) -> None:
         self.bench = bench
@@ -189,7 +189,7 @@ class ConsumerMember:
         self.unsaid: list[TopicPartitions] | None = None
 
     def beat(self, version: int = 1, **fields: Any) -> Any:
-        """One heartbeat; the response, or the error code."""
+        """Send one heartbeat and return the response or the error code."""
         said: dict[str, Any] = {"instance_id": self.instance_id, "topic_partitions": self.unsaid}
         request = ConsumerGroupHeartbeatRequest(
             **{
@@ -218,12 +218,12 @@ class ConsumerMember:
 
     @property
     def partitions(self) -> list[int]:
-        """The partitions it has, of all topics."""
+        """The indexes of the member's partitions in all topics."""
         return sorted(index for indexes in self.owned.values() for index in indexes)
 
 
 def settle(*members: ConsumerMember) -> None:
-    """Heartbeats until nothing changes any more."""
+    """Send heartbeats until the members' assignments have converged."""
     for _ in range(10):
         for member in members:
             assert not isinstance(member.beat(), ErrorCode)

@@ -1,4 +1,4 @@
-"""A member of the classic protocol, as a good client is."""
+"""A well-behaved client of the classic group protocol, for tests."""
 
 from typing import Any
 
@@ -24,7 +24,7 @@ CLIENT = Client("c", "/192.0.2.1", 9)
 
 
 class ClassicMember:
-    """Requests that wait are answered later: `joined` and `synced` have the last responses."""
+    """A classic member. `joined` and `synced` hold its latest responses, which may arrive late."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class ClassicMember:
         self.synced: Any = None
 
     def answer(self, response: Any) -> None:
-        """Take one in, as the client behind a connection would."""
+        """Process a JoinGroup or SyncGroup response as a real client would."""
         if isinstance(response, KafkaError):
             response = response.code
         setattr(self, self.asked, response)
@@ -66,7 +66,7 @@ class ClassicMember:
         return None if error is None else error.code
 
     def join(self) -> Any:
-        """The error code of a refusal, the response when it came at once, None when it waits."""
+        """Send JoinGroup. Return the response, an error code, or None if the request is waiting."""
         self.asked, self.joined = "joined", None
         owned = [TopicPartition(topic=t, partitions=p) for t, p in self.owned.items()]
         metadata = ConsumerProtocolSubscription(topics=self.topics, owned_partitions=owned)
@@ -91,7 +91,7 @@ class ClassicMember:
         return error or self.joined
 
     def sync(self, shares: dict[str, dict[str, list[int]]] | None = None) -> Any:
-        """`shares`: what a leader assigns, by member id. Returns as `join`."""
+        """Send SyncGroup and return as `join` does. A leader passes `shares` by member id."""
         self.asked, self.synced = "synced", None
         request = SyncGroupRequest(
             group_id="g",
@@ -114,7 +114,7 @@ class ClassicMember:
 
     @property
     def synced_badly(self) -> bool:
-        """Whether its last SyncGroup was refused."""
+        """Whether the member's last SyncGroup failed."""
         return isinstance(self.synced, ErrorCode) or bool(getattr(self.synced, "error_code", 0))
 
     def beat(self) -> int:
@@ -130,7 +130,7 @@ class ClassicMember:
         return int(response.code if isinstance(response, KafkaError) else response.error_code)
 
     def follow(self) -> int:
-        """One heartbeat, and what a client does when it is told to rebalance."""
+        """Send one heartbeat, and rejoin and sync if a rebalance is in progress."""
         code = self.beat()
         if code == ErrorCode.REBALANCE_IN_PROGRESS and self.join() is not None:
             self.sync()
@@ -142,7 +142,7 @@ class ClassicMember:
 
 
 def leave(bench: Bench, *identities: tuple[str, str | None]) -> list[tuple[str, str | None, int]]:
-    """LeaveGroup by an administrator."""
+    """Remove members with an administrator's LeaveGroup request."""
     members = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in identities]
     request = LeaveGroupRequest(group_id="g", members=members)
     response = bench.ask(

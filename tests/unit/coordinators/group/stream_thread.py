@@ -1,4 +1,4 @@
-"""A member of a streams group on the `Bench`, and the topologies that it brings."""
+"""A streams group member for the `Bench`, and a builder of test topologies."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ def subtopology(
     logs: str = "",
     joins: bool = False,
 ) -> Subtopology:
-    """Topics are words; `r:5` is a repartition topic of 5 partitions. `joins` all that it reads."""
+    """Build a subtopology from space-separated topic names.
+
+    `r:5` in `reads` is a repartition topic of 5 partitions. `joins` copartitions all inputs.
+    """
     repartitions = [
         TopicInfo(name=topic, partitions=int(size or 0))
         for topic, _, size in (word.partition(":") for word in reads.split())
@@ -62,7 +65,7 @@ def described(bench: Bench) -> Any:
 
 
 class Thread:
-    """As a good client is: it runs what it is given, and says so in its next heartbeat."""
+    """A well-behaved stream thread that runs its assigned tasks and reports them in heartbeats."""
 
     def __init__(
         self, bench: Bench, member_id: str, *subtopologies: Subtopology, **first: Any
@@ -82,7 +85,7 @@ class Thread:
         self.missing_topics: dict[str, int] = {}
 
     def beat(self, **fields: Any) -> Any:
-        """One heartbeat; the response, or the error code."""
+        """Send one heartbeat and return the response or the error code."""
         owned = {
             f"{role}_tasks": [
                 TaskIds(subtopology_id=name, partitions=[index]) for name, index in held
@@ -115,12 +118,12 @@ class Thread:
         return response
 
     def abandon(self) -> None:
-        """What a client does that was thrown out: it joins anew, without tasks."""
+        """Drop all tasks and reset the epoch, like a client that was removed from the group."""
         self.epoch, self.active, self.standby = 0, set(), set()
 
 
 def settle(*threads: Thread) -> None:
-    """Heartbeats until nothing changes any more."""
+    """Send heartbeats until the threads' assignments have converged."""
     for _ in range(6):
         for thread in threads:
             assert not isinstance(thread.beat(), ErrorCode)

@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848: epochs, assignments, reconciliation, as in Apache Kafka 4.3."""
+"""Tests that consumer groups (KIP-848) assign and reconcile partitions as Kafka 4.3 does."""
 
 from typing import Any
 
@@ -10,14 +10,14 @@ from minikafka.protocol.errors import ErrorCode
 
 @pytest.fixture
 def bench() -> Bench:
-    """Topic `t` of four partitions; assignments are made at once."""
+    """A bench with a topic `t` of four partitions and no assignment interval."""
     made = Bench()
     made.add_topic("t", 4)
     made.configure("g", consumer_assignment_interval_ms=0)
     return made
 
 
-def test_the_first_member_gets_everything(bench: Any) -> None:
+def test_first_member_gets_all_partitions(bench: Any) -> None:
     a = ConsumerMember(bench, "a")
     response = a.beat()
     assert (response.member_epoch, a.partitions) == (2, [0, 1, 2, 3])
@@ -26,14 +26,14 @@ def test_the_first_member_gets_everything(bench: Any) -> None:
     assert bench.state() == ("Stable", 2, 2)
 
 
-def test_who_subscribes_to_nothing_begins_no_epoch(bench: Any) -> None:
+def test_empty_subscription_does_not_start_an_epoch(bench: Any) -> None:
     for name in ("a", "b"):
         response = ConsumerMember(bench, name, subscribed_topic_names=[]).beat()
         assert (response.member_epoch, response.assignment.topic_partitions) == (1, [])
     assert bench.state() == ("Stable", 1, 1)
 
 
-def test_partitions_are_given_up_before_others_get_them(bench: Any) -> None:
+def test_partitions_are_revoked_before_they_are_reassigned(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     a.beat()
     assert (b.beat().member_epoch, b.partitions) == (3, [])
@@ -41,14 +41,14 @@ def test_partitions_are_given_up_before_others_get_them(bench: Any) -> None:
     assert (response.member_epoch, a.partitions) == (2, [0, 1])
     assert b.beat().assignment is None
     assert bench.state() == ("Reconciling", 3, 3)
-    response = a.beat()  # with this it says that it has given them up
+    response = a.beat()  # This heartbeat confirms the revocation.
     assert (response.member_epoch, response.assignment) == (3, None)
     b.beat()
     assert b.partitions == [2, 3]
     assert bench.state() == ("Stable", 3, 3)
 
 
-def test_assignments_are_an_interval_apart(bench: Any) -> None:
+def test_assignment_interval_delays_the_next_assignment(bench: Any) -> None:
     bench.configure("g", consumer_assignment_interval_ms=1000)
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     a.beat()
@@ -62,7 +62,7 @@ def test_assignments_are_an_interval_apart(bench: Any) -> None:
     assert bench.state() == ("Reconciling", 3, 3)
 
 
-def test_who_does_not_give_up_in_time_is_out(bench: Any) -> None:
+def test_member_that_does_not_revoke_in_time_is_removed(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a", rebalance_timeout_ms=3000), ConsumerMember(bench, "b")
     a.beat()
     b.beat()
@@ -76,7 +76,7 @@ def test_who_does_not_give_up_in_time_is_out(bench: Any) -> None:
     assert b.partitions == [0, 1, 2, 3]
 
 
-def test_who_gives_up_in_time_stays(bench: Any) -> None:
+def test_member_that_revokes_in_time_stays(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a", rebalance_timeout_ms=2000), ConsumerMember(bench, "b")
     a.beat()
     settle(b, a)
@@ -84,7 +84,7 @@ def test_who_gives_up_in_time_stays(bench: Any) -> None:
     assert (a.beat().member_epoch, a.partitions, b.partitions) == (3, [0, 1], [2, 3])
 
 
-def test_a_silent_member_is_out_after_its_session(bench: Any) -> None:
+def test_member_is_removed_after_its_session_timeout(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     settle(a, b)
     bench.wait(44_999)
@@ -94,7 +94,7 @@ def test_a_silent_member_is_out_after_its_session(bench: Any) -> None:
     assert b.partitions == [0, 1, 2, 3]
 
 
-def test_who_could_not_be_taken_out_is_taken_out_later(bench: Any) -> None:
+def test_failed_removal_of_a_member_is_retried(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     settle(a, b)
     bench.wait(40_000)
@@ -107,18 +107,18 @@ def test_who_could_not_be_taken_out_is_taken_out_later(bench: Any) -> None:
     assert len(bench.describe().members) == 1
 
 
-def test_starting_over_frees_what_the_member_had(bench: Any) -> None:
+def test_rejoining_releases_the_partitions_being_revoked(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     a.beat()
     b.beat()
-    a.beat(topic_partitions=None)  # it is told to give two up
+    a.beat(topic_partitions=None)  # The response revokes two partitions.
     response = a.beat(member_epoch=0)
     assert (response.member_epoch, a.partitions) == (3, [0, 1])
     b.beat()
     assert b.partitions == [2, 3]
 
 
-def test_a_lost_answer_is_made_up_for(bench: Any) -> None:
+def test_previous_epoch_is_accepted_after_a_lost_response(bench: Any) -> None:
     a = ConsumerMember(bench, "a")
     owned = a.beat().assignment.topic_partitions
     a.beat(subscribed_topic_names=["t", "absent"])
@@ -133,7 +133,7 @@ def test_a_lost_answer_is_made_up_for(bench: Any) -> None:
     assert response.assignment.topic_partitions == owned
 
 
-def test_topics_that_come_change_and_go(bench: Any) -> None:
+def test_assignment_follows_created_and_deleted_topics(bench: Any) -> None:
     a = ConsumerMember(bench, "a", subscribed_topic_names=["t", "u"])
     settle(a)
     u = bench.add_topic("u", 2)
@@ -143,12 +143,12 @@ def test_topics_that_come_change_and_go(bench: Any) -> None:
     assert a.owned == {u: [0, 1]}
     bench.remove_topic("u")
     bench.now_ms += 1
-    anew = bench.add_topic("u", 1)
+    recreated = bench.add_topic("u", 1)
     settle(a)
-    assert (a.owned, anew != u) == ({anew: [0]}, True)
+    assert (a.owned, recreated != u) == ({recreated: [0]}, True)
 
 
-def test_who_leaves(bench: Any) -> None:
+def test_leaving_member_releases_its_partitions(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     settle(a, b)
     response = a.beat(member_epoch=-1)
@@ -162,11 +162,11 @@ def test_who_leaves(bench: Any) -> None:
 
 
 @pytest.mark.parametrize("compacted", [False, True])
-def test_everything_is_as_before_after_loading(bench: Any, compacted: bool) -> None:
+def test_group_is_unchanged_after_reloading(bench: Any, compacted: bool) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b", instance_id="i")
     a.beat()
     b.beat()
-    a.beat(topic_partitions=None)  # it has to give two up
+    a.beat(topic_partitions=None)  # The response revokes two partitions.
     before = bench.describe()
     bench.restart(compacted=compacted)
     after = bench.describe()
@@ -174,7 +174,7 @@ def test_everything_is_as_before_after_loading(bench: Any, compacted: bool) -> N
     after.members.sort(key=lambda member: member.member_id)
     assert after == before
     a.unsaid = None
-    assert a.beat().assignment is None  # it is not told again
+    assert a.beat().assignment is None  # The assignment is not sent again.
     bench.wait(10_000)
     assert a.beat() is ErrorCode.UNKNOWN_MEMBER_ID
     b.beat()
@@ -210,7 +210,7 @@ def test_names_and_a_pattern_are_a_union(bench: Any) -> None:
     assert a.owned == {t: [0, 1, 2, 3]}
 
 
-def test_who_joins_by_a_known_pattern_begins_an_epoch(bench: Any) -> None:
+def test_joining_with_a_resolved_pattern_starts_an_epoch(bench: Any) -> None:
     a, b = (ConsumerMember(bench, name, subscribed_topic_regex="t") for name in "ab")
     a.beat()
     bench.wait(10)
@@ -220,7 +220,7 @@ def test_who_joins_by_a_known_pattern_begins_an_epoch(bench: Any) -> None:
     assert (a.partitions, b.partitions) == ([0, 1], [2, 3])
 
 
-def test_new_topics_are_looked_for_every_ten_seconds(bench: Any) -> None:
+def test_patterns_are_refreshed_at_most_every_ten_seconds(bench: Any) -> None:
     a = ConsumerMember(bench, "a", subscribed_topic_regex="t.*")
     a.beat()
     bench.wait(10)
@@ -241,11 +241,11 @@ def test_new_topics_are_looked_for_every_ten_seconds(bench: Any) -> None:
     assert t2 not in a.owned
 
 
-def test_a_new_leader_is_no_reason_to_look_for_topics(bench: Any) -> None:
+def test_leader_change_does_not_refresh_patterns(bench: Any) -> None:
     a = ConsumerMember(bench, "a", subscribed_topic_regex="t")
     a.beat()
     bench.wait(10)
-    for _ in range(2):  # the second time nothing new is found
+    for _ in range(2):  # The second search finds nothing new.
         bench.wait(10_000)
         a.beat()
         bench.wait(10)
@@ -257,12 +257,12 @@ def test_a_new_leader_is_no_reason_to_look_for_topics(bench: Any) -> None:
 
 
 @pytest.mark.parametrize("pattern", ["(?=a)", "(a", r"(a)\1", "[" + "a" * 9000 + "]"])
-def test_what_re2_does_not_accept(bench: Any, pattern: str) -> None:
+def test_invalid_patterns_are_rejected(bench: Any, pattern: str) -> None:
     a = ConsumerMember(bench, "a", subscribed_topic_regex=pattern)
     assert a.beat() is ErrorCode.INVALID_REGULAR_EXPRESSION
 
 
-def test_a_large_pattern_takes_many_turns(bench: Any) -> None:
+def test_large_pattern_is_resolved_in_several_steps(bench: Any) -> None:
     bench.add_topic("a" * 200, 1)
     a = ConsumerMember(bench, "a", subscribed_topic_regex="(a?){200}(a|aa){100}")
     a.beat()
@@ -272,7 +272,7 @@ def test_a_large_pattern_takes_many_turns(bench: Any) -> None:
     assert (a.beat().member_epoch, len(a.owned)) == (2, 1)
 
 
-def test_a_pattern_is_forgotten_with_its_last_member(bench: Any) -> None:
+def test_pattern_is_deleted_when_its_last_member_leaves(bench: Any) -> None:
     a = ConsumerMember(bench, "a", subscribed_topic_regex="t")
     a.beat()
     bench.wait(10)
@@ -284,7 +284,7 @@ def test_a_pattern_is_forgotten_with_its_last_member(bench: Any) -> None:
 # -- static members -------------------------------------------------------------------------------
 
 
-def test_a_static_member_is_away_for_a_moment(bench: Any) -> None:
+def test_static_member_keeps_its_partitions_across_a_restart(bench: Any) -> None:
     pod, other = ConsumerMember(bench, "p", instance_id="i"), ConsumerMember(bench, "o")
     settle(pod, other)
     second = ConsumerMember(bench, "q", instance_id="i")
@@ -300,8 +300,8 @@ def test_a_static_member_is_away_for_a_moment(bench: Any) -> None:
     assert pod.beat(member_epoch=epoch) is ErrorCode.FENCED_INSTANCE_ID
 
 
-def test_a_static_member_that_does_not_return(bench: Any) -> None:
-    """Its session goes on from the last heartbeat before it said that it would be back."""
+def test_static_member_that_does_not_return_is_removed(bench: Any) -> None:
+    """The session timeout counts from the last heartbeat before the member left temporarily."""
     pod, other = ConsumerMember(bench, "p", instance_id="i"), ConsumerMember(bench, "o")
     settle(pod, other)
     bench.wait(30_000)
@@ -315,7 +315,7 @@ def test_a_static_member_that_does_not_return(bench: Any) -> None:
     assert len(other.partitions) == 4
 
 
-def test_a_static_member_takes_its_own_place_in_a_full_group() -> None:
+def test_returning_static_member_can_join_a_full_group() -> None:
     bench = Bench(group_consumer_max_size="2")
     bench.add_topic("t", 2)
     pod, other = ConsumerMember(bench, "p", instance_id="i"), ConsumerMember(bench, "o")
@@ -327,10 +327,10 @@ def test_a_static_member_takes_its_own_place_in_a_full_group() -> None:
     assert len(bench.describe().members) == 2
 
 
-# -- how partitions are shared ---------------------------------------------------------------------
+# -- assignors and configs ------------------------------------------------------------------------
 
 
-def test_most_members_choose_the_assignor(bench: Any) -> None:
+def test_majority_of_members_chooses_the_assignor(bench: Any) -> None:
     members = [ConsumerMember(bench, f"r{n}", server_assignor="range") for n in range(2)]
     settle(*members)
     assert bench.describe().assignor_name == "range"
@@ -340,7 +340,7 @@ def test_most_members_choose_the_assignor(bench: Any) -> None:
     assert bench.describe().assignor_name == "uniform"
 
 
-def test_members_read_what_is_near(bench: Any) -> None:
+def test_members_get_partitions_in_their_rack(bench: Any) -> None:
     near = bench.add_topic("n", 4, racks={0: "r2", 1: "r1", 2: "r2", 3: "r1"})
     bench.configure("g", consumer_assignment_interval_ms=1000)
     reads_it = {"subscribed_topic_names": ["n"]}
@@ -349,12 +349,12 @@ def test_members_read_what_is_near(bench: Any) -> None:
     first.beat(member_epoch=-1)
     a, b = (ConsumerMember(bench, rack, rack_id=rack, **reads_it) for rack in ("r1", "r2"))
     settle(a, b)
-    bench.wait(1000)  # both get their first partitions together
+    bench.wait(1000)  # Both members are assigned in the same step.
     settle(a, b)
     assert (a.owned, b.owned) == ({near: [1, 3]}, {near: [0, 2]})
 
 
-def test_settings_of_a_group(bench: Any) -> None:
+def test_group_configs_override_broker_settings(bench: Any) -> None:
     a, other = ConsumerMember(bench, "a"), ConsumerMember(bench, "o", group="h")
     a.beat()
     bench.configure("g", consumer_heartbeat_interval_ms=7000, consumer_session_timeout_ms=50_000)
@@ -363,6 +363,6 @@ def test_settings_of_a_group(bench: Any) -> None:
     assert not isinstance(a.beat(), ErrorCode)
     bench.configure("g", consumer_heartbeat_interval_ms=None)
     assert a.beat().heartbeat_interval_ms == 5000
-    # Set under other limits of the broker: as near as is allowed today.
+    # A config outside the broker's current limits is clamped to them.
     bench.configure("g", consumer_heartbeat_interval_ms=99_000)
     assert a.beat().heartbeat_interval_ms == 15_000

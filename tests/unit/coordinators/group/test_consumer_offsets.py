@@ -1,4 +1,4 @@
-"""Offsets of consumer groups: who may commit and fetch them, and how long they are kept."""
+"""Tests of offset commits, fetches and retention for consumer groups."""
 
 from typing import Any
 
@@ -44,7 +44,7 @@ def commit(
     topic: str = "t",
     instance_id: str | None = None,
 ) -> Any:
-    """The error code of a refusal, or 0."""
+    """Commit offsets and return the error code, or 0 on success."""
     request = OffsetCommitRequest(
         group_id="g",
         member_id=member_id,
@@ -72,16 +72,16 @@ def offsets(bench: Bench) -> dict[str, list[int]]:
     return {topic: sorted(partitions) for topic, partitions in found.items()}
 
 
-def test_commits_by_epoch(bench: Any) -> None:
+def test_commits_are_validated_by_member_epoch(bench: Any) -> None:
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     a.beat()
     old = a.epoch
     settle(a, b)
     assert (a.partitions, b.partitions, a.epoch) == ([0, 1], [2, 3], old + 1)
-    assert commit(bench, "a", a.epoch, 3) == 0  # what it has not
-    assert commit(bench, "a", old, 0, 1) == 0  # what it has had since then
+    assert commit(bench, "a", a.epoch, 3) == 0  # a partition that it does not own
+    assert commit(bench, "a", old, 0, 1) == 0  # partitions that it has owned since that epoch
     assert commit(bench, "a", old, 0, 2) is STALE
-    assert commit(bench, "b", old, 2) is STALE  # it got it later
+    assert commit(bench, "b", old, 2) is STALE  # a partition that it received later
     assert commit(bench, "a", a.epoch + 1, 0) is STALE
     assert commit(bench, "a", old, 2, version=8) is ErrorCode.UNSUPPORTED_VERSION
     assert commit(bench, "a", a.epoch, 2, version=8) is ErrorCode.UNSUPPORTED_VERSION
@@ -97,7 +97,7 @@ def test_the_instance_id_of_a_commit_is_ignored(bench: Any) -> None:
 
 
 @pytest.mark.parametrize("member_id", ["a", "successor"])
-def test_a_static_member_that_is_back_commits_in_any_epoch(bench: Any, member_id: str) -> None:
+def test_returning_static_member_can_commit_with_epoch_zero(bench: Any, member_id: str) -> None:
     a = ConsumerMember(bench, "a", instance_id="i")
     a.beat()
     a.beat(member_epoch=-2)
@@ -105,14 +105,14 @@ def test_a_static_member_that_is_back_commits_in_any_epoch(bench: Any, member_id
     assert commit(bench, member_id, 0, 0) == 0
 
 
-def test_administrators_commit_while_nobody_is_there(bench: Any) -> None:
+def test_administrators_can_commit_to_an_empty_group(bench: Any) -> None:
     a = ConsumerMember(bench, "a")
     a.beat()
     a.beat(member_epoch=-1)
     assert commit(bench, "", -1, 0) == 0
 
 
-def test_fetching_wants_the_present_epoch(bench: Any) -> None:
+def test_fetching_requires_the_current_epoch(bench: Any) -> None:
     a = ConsumerMember(bench, "a")
     a.beat()
 
@@ -130,7 +130,7 @@ def test_fetching_wants_the_present_epoch(bench: Any) -> None:
     assert [fetch(*each) for each in asked] == [0, STALE, STALE, UNKNOWN, 0]
 
 
-def test_transactions_in_the_name_of_a_member(bench: Any) -> None:
+def test_transactional_commits_are_validated_by_member_epoch(bench: Any) -> None:
     a = ConsumerMember(bench, "a")
     a.beat()
 
@@ -177,7 +177,7 @@ def test_offsets_in_use_are_not_deleted(bench: Any, subscription: dict[str, Any]
     assert offsets(bench) == {"t": [0]}
 
 
-def test_retention(bench: Any) -> None:
+def test_unused_offsets_and_empty_groups_expire(bench: Any) -> None:
     bench.add_topic("u", 1)
     a = ConsumerMember(bench, "a")
     a.beat()
@@ -187,9 +187,9 @@ def test_retention(bench: Any) -> None:
         bench.wait(MINUTE_MS // 2)
         a.beat()
     bench.decide(bench.shard.remove_expired)
-    assert offsets(bench) == {"t": [0]}  # nobody reads the other topic
+    assert offsets(bench) == {"t": [0]}  # No member subscribes to the other topic.
     a.beat(member_epoch=-1)
-    bench.decide(bench.shard.remove_expired)  # the offset's time is over
+    bench.decide(bench.shard.remove_expired)  # The offset's retention time has passed.
     bench.decide(bench.shard.remove_expired)
     assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
 
@@ -206,7 +206,7 @@ def test_a_group_in_use_is_not_deleted(bench: Any) -> None:
 
     assert delete().code is ErrorCode.NON_EMPTY_GROUP
     a.beat(member_epoch=-1)
-    assert delete().error_code == 0
+    assert delete().error_code == ErrorCode.NONE
     bench.restart()
     assert (offsets(bench), list(bench.shard.list_groups((), ()))) == ({}, [])
 
@@ -222,7 +222,7 @@ def test_partitions_that_are_being_revoked_are_committed_in_an_older_epoch(bench
     assert commit(bench, "a", old, *had) == 0
 
 
-def test_a_static_member_that_is_back_has_had_its_partitions_in_all_epochs(bench: Any) -> None:
+def test_returning_static_member_can_commit_with_an_older_epoch(bench: Any) -> None:
     before, after = (ConsumerMember(bench, name, instance_id="static") for name in "ab")
     before.beat()
     before.beat(member_epoch=-2)

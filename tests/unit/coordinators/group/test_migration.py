@@ -1,4 +1,4 @@
-"""A living group changes from the classic protocol to that of KIP-848, and back."""
+"""Tests of online migration between the classic and consumer (KIP-848) group protocols."""
 
 from typing import Any
 
@@ -30,7 +30,7 @@ def bench() -> Bench:
 
 
 def stable_classic(bench: Bench, **fields: Any) -> ClassicMember:
-    """The only member of a classic group, with all partitions."""
+    """Create a classic group whose only member owns all partitions, and return that member."""
     member = ClassicMember(bench, **fields)
     member.join()
     member.sync({member.member_id: {"t": [0, 1, 2, 3]}})
@@ -44,7 +44,7 @@ def kind(bench: Bench) -> tuple[str, str]:
 
 
 def follow(bench: Bench, new: list[ConsumerMember], old: list[ClassicMember]) -> None:
-    """Heartbeats until nothing changes any more."""
+    """Send heartbeats until the members' assignments have converged."""
     for _ in range(8):
         for member in new:
             assert not isinstance(member.beat(), ErrorCode)
@@ -52,7 +52,7 @@ def follow(bench: Bench, new: list[ConsumerMember], old: list[ClassicMember]) ->
             classic.follow()
 
 
-def test_the_first_new_member_makes_it_a_consumer_group(bench: Any) -> None:
+def test_first_consumer_protocol_member_upgrades_the_group(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     assert new.beat().member_epoch > old.generation
     assert kind(bench) == ("consumer", "Reconciling")
@@ -64,11 +64,11 @@ def test_the_first_new_member_makes_it_a_consumer_group(bench: Any) -> None:
     assert (old.partitions, new.partitions, kind(bench)) == ([0, 1], [2, 3], ("consumer", "Stable"))
 
 
-def test_members_that_wait_for_an_assignment_are_called_again(bench: Any) -> None:
+def test_upgrade_makes_waiting_classic_members_rejoin(bench: Any) -> None:
     old, new = ClassicMember(bench), ConsumerMember(bench, "n")
     other = ClassicMember(bench)
     old.join()
-    assert other.join() is None  # parked: the first one has not come back yet
+    assert other.join() is None  # The request waits for the first member to rejoin.
     assert new.beat().assignment is not None
     assert other.joined.error_code == REBALANCE
     other.join()
@@ -77,7 +77,7 @@ def test_members_that_wait_for_an_assignment_are_called_again(bench: Any) -> Non
     assert sorted(len(each.partitions) for each in (old, other, new)) == [1, 1, 2]
 
 
-def test_a_classic_member_that_does_not_join_again_is_out(bench: Any) -> None:
+def test_classic_member_that_does_not_rejoin_is_removed(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     new.beat()
     assert old.beat() == REBALANCE
@@ -89,24 +89,24 @@ def test_a_classic_member_that_does_not_join_again_is_out(bench: Any) -> None:
     assert new.partitions == [0, 1, 2, 3]
 
 
-def test_a_classic_member_that_never_syncs_is_out(bench: Any) -> None:
+def test_classic_member_that_never_syncs_is_removed(bench: Any) -> None:
     new, old = ConsumerMember(bench, "n"), ClassicMember(bench)
     new.beat()
     assert old.join().generation_id == 3
     settle(new)
-    assert old.beat() == REBALANCE  # there is something for it
+    assert old.beat() == REBALANCE  # New partitions are available for it.
     bench.wait(6_000)
     assert old.beat() == UNKNOWN
 
 
-def test_a_static_classic_member_is_followed_at_once(bench: Any) -> None:
+def test_static_classic_member_is_replaced_immediately(bench: Any) -> None:
     old = stable_classic(bench, instance_id="i")
     new = ConsumerMember(bench, "n", instance_id="i")
     new.beat()
     assert (new.partitions, old.beat()) == ([0, 1, 2, 3], ErrorCode.FENCED_INSTANCE_ID)
 
 
-def test_without_new_members_it_is_classic_again(bench: Any) -> None:
+def test_group_is_downgraded_when_the_last_consumer_member_leaves(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     follow(bench, [new], [old])
     late = ClassicMember(bench)
@@ -118,13 +118,13 @@ def test_without_new_members_it_is_classic_again(bench: Any) -> None:
     generation = late.generation
     assert late.beat() == REBALANCE
     assert late.join() is None
-    assert old.beat() == ILLEGAL  # it had not caught up with the group
+    assert old.beat() == ILLEGAL  # Its generation is older than the group's.
     old.join()
     assert late.joined.generation_id == generation + 1
     assert late.joined.leader in (old.member_id, late.member_id)
 
 
-def test_a_new_member_that_falls_silent_counts_as_gone(bench: Any) -> None:
+def test_group_is_downgraded_when_the_last_consumer_member_times_out(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     follow(bench, [new], [old])
     for _ in range(9):
@@ -133,7 +133,7 @@ def test_a_new_member_that_falls_silent_counts_as_gone(bench: Any) -> None:
     assert (kind(bench), old.beat()) == (("classic", "PreparingRebalance"), REBALANCE)
 
 
-def test_a_static_new_member_keeps_it_a_consumer_group_until_its_session_ends(bench: Any) -> None:
+def test_absent_static_member_delays_the_downgrade_until_its_session_ends(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
     follow(bench, [new], [old])
     new.beat(member_epoch=-2)
@@ -144,7 +144,7 @@ def test_a_static_new_member_keeps_it_a_consumer_group_until_its_session_ends(be
     assert (kind(bench), old.beat()) == (("classic", "PreparingRebalance"), REBALANCE)
 
 
-def test_a_static_member_is_back_with_the_classic_protocol(bench: Any) -> None:
+def test_static_member_can_return_with_the_classic_protocol(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
     follow(bench, [new], [old])
     new.beat(member_epoch=-2)
@@ -155,7 +155,7 @@ def test_a_static_member_is_back_with_the_classic_protocol(bench: Any) -> None:
     assert kind(bench) == ("classic", "Stable")
 
 
-def test_a_static_member_is_back_with_other_topics(bench: Any) -> None:
+def test_static_member_returning_with_other_topics_causes_a_rebalance(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n", instance_id="i")
     follow(bench, [new], [old])
     new.beat(member_epoch=-2)
@@ -167,7 +167,7 @@ def test_a_static_member_is_back_with_other_topics(bench: Any) -> None:
     assert back.joined.generation_id == old.joined.generation_id == old.generation
 
 
-def test_a_classic_group_in_between_is_converted_again(bench: Any) -> None:
+def test_downgraded_group_can_be_upgraded_again(bench: Any) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     follow(bench, [new], [old])
     new.beat(member_epoch=-1)
@@ -179,7 +179,7 @@ def test_a_classic_group_in_between_is_converted_again(bench: Any) -> None:
 
 
 @pytest.mark.parametrize("policy", ["bidirectional", "upgrade", "downgrade", "disabled"])
-def test_policies(policy: str) -> None:
+def test_migration_policy_controls_upgrade_and_downgrade(policy: str) -> None:
     upgrades, downgrades = policy[0] in "bu", policy in ("bidirectional", "downgrade")
     bench = make_bench(policy)
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
@@ -198,7 +198,7 @@ def test_policies(policy: str) -> None:
 
 
 @pytest.mark.parametrize("policy", ["bidirectional", "disabled"])
-def test_an_empty_group_changes_with_whoever_joins(policy: str) -> None:
+def test_empty_group_adopts_the_protocol_of_the_next_member(policy: str) -> None:
     bench = make_bench(policy)
     old = stable_classic(bench)
     leave(bench, (old.member_id, None))
@@ -210,14 +210,14 @@ def test_an_empty_group_changes_with_whoever_joins(policy: str) -> None:
     assert kind(bench) == ("classic", "Stable")
 
 
-def test_other_groups_stay_what_they_are(bench: Any) -> None:
+def test_non_consumer_group_is_not_upgraded(bench: Any) -> None:
     connect = ClassicMember(bench, protocol_type="connect")
     connect.join()
     new = ConsumerMember(bench, "n")
     assert (new.beat(), new.beat(member_epoch=3)) == (NOT_FOUND, NOT_FOUND)
 
 
-def test_old_requests_of_new_members(bench: Any) -> None:
+def test_classic_requests_with_a_consumer_member_id_are_rejected(bench: Any) -> None:
     new = ConsumerMember(bench, "n")
     new.beat()
     old = ClassicMember(bench)
@@ -227,12 +227,15 @@ def test_old_requests_of_new_members(bench: Any) -> None:
     assert ClassicMember(bench, protocol_type="connect").join() is inconsistent
 
 
-def test_administrators_take_members_out(bench: Any) -> None:
+def test_administrators_can_remove_members(bench: Any) -> None:
     pod = ConsumerMember(bench, "p", instance_id="i")
     a, b = ConsumerMember(bench, "a"), ConsumerMember(bench, "b")
     settle(pod, a, b)
     fenced = ErrorCode.FENCED_INSTANCE_ID
-    assert leave(bench, ("a", "i"), ("nobody", None)) == [("a", "i", fenced), ("nobody", None, 25)]
+    assert leave(bench, ("a", "i"), ("nobody", None)) == [
+        ("a", "i", fenced),
+        ("nobody", None, ErrorCode.UNKNOWN_MEMBER_ID),
+    ]
     assert leave(bench, ("", "i")) == [("", "i", 0)]
     assert pod.beat() is UNKNOWN
     settle(a, b)
@@ -242,7 +245,7 @@ def test_administrators_take_members_out(bench: Any) -> None:
 
 
 @pytest.mark.parametrize("compacted", [False, True])
-def test_it_loads_in_the_middle_of_a_migration(bench: Any, compacted: bool) -> None:
+def test_group_can_be_reloaded_during_a_migration(bench: Any, compacted: bool) -> None:
     old, new = stable_classic(bench), ConsumerMember(bench, "n")
     new.beat()
     bench.restart(compacted=compacted)

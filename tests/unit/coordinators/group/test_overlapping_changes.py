@@ -1,4 +1,4 @@
-"""A consumer group changes again before a member has finished with the change before."""
+"""Tests of consumer groups that change again while a member is still reconciling."""
 
 import pytest
 from unit.coordinators.group.bench import Bench, ConsumerMember, settle

@@ -1,4 +1,7 @@
-"""The members of share groups (KIP-932). Their states: `simulation/test_share_group_states.py`."""
+"""Tests of share group membership (KIP-932).
+
+Share state is tested in `simulation/test_share_group_states.py`.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ class Worker:
         self.partitions: list[int] = []
 
     def beat(self, **fields: Any) -> Any:
-        """One heartbeat; the response, or the error code."""
+        """Send one heartbeat and return the response or the error code."""
         topics = None if self.epoch else self.topics
         said = {"member_id": self.member_id, "member_epoch": self.epoch}
         request = ShareGroupHeartbeatRequest(
@@ -53,7 +56,7 @@ class Worker:
 
 
 def initialize(bench: Bench) -> list[dict[int, int]]:
-    """Confirm the states that the group waits for; their start offsets."""
+    """Confirm the group's initializing partitions and return their start offsets."""
     state = bench.shard.state
     offsets = partition_states.awaited(state.require(ShareGroup, "g")).start_offsets
     bench.decide(
@@ -83,15 +86,15 @@ def test_partitions_are_assigned_once_they_have_a_state(bench: Bench) -> None:
     assert a.beat(rack_id="r").member_epoch == 3
 
 
-def test_nothing_is_revoked_first(bench: Bench) -> None:
+def test_partitions_are_assigned_without_waiting_for_revocation(bench: Bench) -> None:
     working(bench, Worker(bench, "a"))
     b = Worker(bench, "b")
     b.beat()
     assert (b.partitions, describe(bench.shard.state, "g").group_state) == ([2], "Stable")
 
 
-def test_a_topic_that_is_given_up_goes_at_once_and_the_epoch_rests(bench: Bench) -> None:
-    """KAFKA-19468: its state stays, and had the assignment made over and over."""
+def test_unsubscribed_topic_is_removed_without_repeated_assignments(bench: Bench) -> None:
+    """In KAFKA-19468, the topic's remaining state caused endless reassignments."""
     bench.add_topic("u", 1)
     a = Worker(bench, "a", "tu")
     working(bench, a)
@@ -106,7 +109,7 @@ def test_a_topic_that_is_given_up_goes_at_once_and_the_epoch_rests(bench: Bench)
     assert not bench.log
 
 
-def test_a_new_topic_is_noticed_also_after_a_departure(bench: Bench) -> None:
+def test_new_topic_is_initialized_after_a_member_leaves(bench: Bench) -> None:
     a, b = Worker(bench, "a", "tu"), Worker(bench, "b")
     working(bench, a, b)
     bench.add_topic("u", 1)
@@ -115,7 +118,7 @@ def test_a_new_topic_is_noticed_also_after_a_departure(bench: Bench) -> None:
     assert len(a.partitions) == 4
 
 
-def test_a_topic_that_is_made_anew_is_another_one(bench: Bench) -> None:
+def test_recreated_topic_is_initialized_again(bench: Bench) -> None:
     a = Worker(bench, "a")
     working(bench, a)
     bench.remove_topic("t")
@@ -126,7 +129,7 @@ def test_a_topic_that_is_made_anew_is_another_one(bench: Bench) -> None:
     assert (a.partitions, initialize(bench)) == ([], [{0: -1}])
 
 
-def test_no_state_is_awaited_for_a_topic_that_went_while_nobody_coordinated(bench: Bench) -> None:
+def test_topic_deleted_without_a_coordinator_is_not_initialized(bench: Bench) -> None:
     a = Worker(bench, "a")
     a.beat()
     bench.refuses = True
@@ -137,20 +140,28 @@ def test_no_state_is_awaited_for_a_topic_that_went_while_nobody_coordinated(benc
     assert initialize(bench) == []
 
 
-def test_refusals(bench: Bench) -> None:
+def test_invalid_heartbeats_are_rejected(bench: Bench) -> None:
     workers = [Worker(bench, name) for name in "abcd"]
     working(bench, *workers)
     a = workers[0]
     assert a.beat(member_epoch=2).assignment is None, "the epoch before"
-    assert [a.beat(member_epoch=epoch) for epoch in (1, a.epoch + 1, -2)] == [110, 110, 42]
-    assert a.beat(member_epoch=0, subscribed_topic_names=[]) == 42
-    assert [a.beat(group_id="h"), a.beat(member_id="x"), a.beat(rack_id="")] == [69, 81, 42]
-    assert a.beat(member_id="x", member_epoch=-1) == 25
+    assert [a.beat(member_epoch=epoch) for epoch in (1, a.epoch + 1, -2)] == [
+        ErrorCode.FENCED_MEMBER_EPOCH,
+        ErrorCode.FENCED_MEMBER_EPOCH,
+        ErrorCode.INVALID_REQUEST,
+    ]
+    assert a.beat(member_epoch=0, subscribed_topic_names=[]) == ErrorCode.INVALID_REQUEST
+    assert [a.beat(group_id="h"), a.beat(member_id="x"), a.beat(rack_id="")] == [
+        ErrorCode.GROUP_ID_NOT_FOUND,
+        ErrorCode.GROUP_MAX_SIZE_REACHED,
+        ErrorCode.INVALID_REQUEST,
+    ]
+    assert a.beat(member_id="x", member_epoch=-1) == ErrorCode.UNKNOWN_MEMBER_ID
     assert a.beat(member_epoch=0, subscribed_topic_names=["t"]).assignment is not None
 
 
 @pytest.mark.parametrize("compacted", [False, True])
-def test_members_outlive_their_coordinator_but_not_their_session(
+def test_members_survive_a_reload_and_expire_after_their_session(
     bench: Bench, compacted: bool
 ) -> None:
     a, b = Worker(bench, "a"), Worker(bench, "b")
@@ -165,20 +176,30 @@ def test_members_outlive_their_coordinator_but_not_their_session(
     assert (a.partitions, b.beat()) == ([0, 1, 2], ErrorCode.UNKNOWN_MEMBER_ID)
 
 
-def test_the_name_stays_a_share_groups_even_when_it_is_empty(bench: Bench) -> None:
+def test_empty_share_group_keeps_its_type(bench: Bench) -> None:
     a = Worker(bench, "a")
     working(bench, a)
     a.beat(member_epoch=-1)
     bench.now_ms += 10**10
     bench.decide(bench.shard.remove_expired)
     assert ClassicMember(bench).join() == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-    assert ConsumerMember(bench, "c").beat() == Thread(bench, "s").beat() == 69
+    assert (
+        ConsumerMember(bench, "c").beat()
+        == Thread(bench, "s").beat()
+        == ErrorCode.GROUP_ID_NOT_FOUND
+    )
     commit, deletion = OffsetCommitRequest(group_id="g"), OffsetDeleteRequest(group_id="g")
-    assert bench.ask(lambda *rest: bench.shard.commit(commit, 9, *rest)).code == 69
-    assert bench.ask(lambda *rest: bench.shard.delete_offsets(deletion, *rest[:2])).code == 69
+    assert (
+        bench.ask(lambda *rest: bench.shard.commit(commit, 9, *rest)).code
+        == ErrorCode.GROUP_ID_NOT_FOUND
+    )
+    assert (
+        bench.ask(lambda *rest: bench.shard.delete_offsets(deletion, *rest[:2])).code
+        == ErrorCode.GROUP_ID_NOT_FOUND
+    )
     listed = [
         (g.group_type, g.protocol_type, g.group_state) for g in bench.shard.list_groups((), ())
     ]
     assert listed == [("share", "share", "Empty")]
     ConsumerMember(bench, "c", group="h").beat()
-    assert Worker(bench, "a").beat(group_id="h") == 69
+    assert Worker(bench, "a").beat(group_id="h") == ErrorCode.GROUP_ID_NOT_FOUND

@@ -1,4 +1,4 @@
-"""Streams groups (KIP-1071), as Apache Kafka 4.3 answers them where it has no fault."""
+"""Tests that streams groups (KIP-1071) behave as in Kafka 4.3, apart from its known bugs."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def bench() -> Bench:
 
 
 def written(bench: Bench) -> list[int]:
-    """The types of the records since the last call; tombstones are negative."""
+    """Return the types of the records written since the last call, negated for tombstones."""
     found = [GROUP.decode_key(key).api_key * (1 if value else -1) for key, value in bench.log]
     bench.log.clear()
     return found
@@ -42,7 +42,7 @@ def epochs(bench: Bench) -> tuple[str, int, int]:
 
 
 def commit(bench: Bench, index: int, member_id: str = "", epoch: int = -1) -> tuple[int, int]:
-    """The error codes of an OffsetCommit, and of the same in a transaction."""
+    """Commit an offset with OffsetCommit and with TxnOffsetCommit, and return both error codes."""
     plain = offset_commit.OffsetCommitRequest(
         group_id="g",
         member_id=member_id,
@@ -70,7 +70,7 @@ def commit(bench: Bench, index: int, member_id: str = "", epoch: int = -1) -> tu
     return first, second
 
 
-def test_the_first_start() -> None:
+def test_first_member_waits_for_internal_topics_and_the_initial_delay() -> None:
     bench = Bench()
     bench.add_topic("t", 2)
     a = Thread(bench, "a", subtopology("0", "t", logs="log"))
@@ -138,7 +138,7 @@ def test_sizes_of_internal_topics(
     assert (a.statuses, epochs(bench)[0]) == ({}, "Stable")
 
 
-def test_tasks_stop_while_topics_do_not_fit(bench: Bench) -> None:
+def test_tasks_are_revoked_while_partition_counts_mismatch(bench: Bench) -> None:
     def remake(name: str, size: int) -> None:
         bench.remove_topic(name)
         bench.add_topic(name, size)
@@ -158,7 +158,7 @@ def test_tasks_stop_while_topics_do_not_fit(bench: Bench) -> None:
     assert (a.active, epochs(bench)[0]) == (set(), "NotReady")
 
 
-def test_a_source_that_is_made_anew_and_smaller_takes_tasks_away(bench: Bench) -> None:
+def test_source_topic_recreated_with_fewer_partitions_removes_tasks(bench: Bench) -> None:
     a = Thread(bench, "a")
     settle(a)
     bench.remove_topic("t")
@@ -173,15 +173,21 @@ _STRAY = Subtopology(source_topics=["t"], copartition_groups=[CopartitionGroup(s
 @pytest.mark.parametrize(
     ("code", "fields"),
     [
-        (42, {"instance_id": "pod"}),
-        (42, {"task_offsets": []}),
-        (42, {"topology": None}),
-        (42, {"rebalance_timeout_ms": -1}),
-        (42, {"member_id": " "}),
-        (42, {"standby_tasks": None}),
-        (42, {"topology": Topology(subtopologies=[Subtopology(source_topic_regex=["t"])])}),
+        (ErrorCode.INVALID_REQUEST, {"instance_id": "pod"}),
+        (ErrorCode.INVALID_REQUEST, {"task_offsets": []}),
+        (ErrorCode.INVALID_REQUEST, {"topology": None}),
+        (ErrorCode.INVALID_REQUEST, {"rebalance_timeout_ms": -1}),
+        (ErrorCode.INVALID_REQUEST, {"member_id": " "}),
+        (ErrorCode.INVALID_REQUEST, {"standby_tasks": None}),
+        (
+            ErrorCode.INVALID_REQUEST,
+            {"topology": Topology(subtopologies=[Subtopology(source_topic_regex=["t"])])},
+        ),
         *(
-            (130, {"topology": Topology(subtopologies=subtopologies)})
+            (
+                ErrorCode.STREAMS_INVALID_TOPOLOGY,
+                {"topology": Topology(subtopologies=subtopologies)},
+            )
             for subtopologies in (
                 [subtopology("0")],
                 [subtopology("0", reads="r")],
@@ -198,19 +204,19 @@ def test_a_refused_join_leaves_no_group(bench: Bench, code: int, fields: dict[st
     assert not bench.log
 
 
-def test_the_topology_stays(bench: Bench) -> None:
+def test_topology_updates_are_rejected(bench: Bench) -> None:
     both = [subtopology("0", "t"), subtopology("1", "u")]
     Thread(bench, "a").beat(topology=Topology(epoch=1, subtopologies=both))
     b = Thread(bench, "b")
-    assert b.beat(topology=Topology(epoch=1, subtopologies=both[:1])) == 42
-    assert b.beat(topology=Topology(epoch=2, subtopologies=both)) == 42
+    assert b.beat(topology=Topology(epoch=1, subtopologies=both[:1])) == ErrorCode.INVALID_REQUEST
+    assert b.beat(topology=Topology(epoch=2, subtopologies=both)) == ErrorCode.INVALID_REQUEST
     b.beat(topology=Topology(epoch=1, subtopologies=both[::-1]))
     stale = Thread(bench, "c", subtopology("x"))
     stale.beat()
     assert (0 in b.statuses, 0 in stale.statuses) == (False, True)
 
 
-def test_a_task_is_handed_over_when_its_owner_has_let_go(bench: Bench) -> None:
+def test_task_is_reassigned_after_its_owner_revokes_it(bench: Bench) -> None:
     a, b = Thread(bench, "a"), Thread(bench, "b")
     settle(a)
     first_epoch = a.epoch
@@ -223,16 +229,28 @@ def test_a_task_is_handed_over_when_its_owner_has_let_go(bench: Bench) -> None:
     settle(a, b)
     assert b.active == {("0", 2), ("0", 3)}
     assert commit(bench, 0, "a", first_epoch) == (0, 0)
-    assert commit(bench, 3, "a", first_epoch) == (113, 22)
-    assert commit(bench, 0, "a", a.epoch + 1) == (113, 22)
-    assert commit(bench, 0, "x", a.epoch) == (25, 25)
+    assert commit(bench, 3, "a", first_epoch) == (
+        ErrorCode.STALE_MEMBER_EPOCH,
+        ErrorCode.ILLEGAL_GENERATION,
+    )
+    assert commit(bench, 0, "a", a.epoch + 1) == (
+        ErrorCode.STALE_MEMBER_EPOCH,
+        ErrorCode.ILLEGAL_GENERATION,
+    )
+    assert commit(bench, 0, "x", a.epoch) == (
+        ErrorCode.UNKNOWN_MEMBER_ID,
+        ErrorCode.UNKNOWN_MEMBER_ID,
+    )
     given_up = [TaskIds(subtopology_id="0", partitions=[3])]
-    assert a.beat(member_epoch=first_epoch, active_tasks=given_up) == 110
+    assert a.beat(member_epoch=first_epoch, active_tasks=given_up) == ErrorCode.FENCED_MEMBER_EPOCH
     assert a.beat(member_epoch=first_epoch).member_epoch == b.epoch
-    assert a.beat(active_tasks=[TaskIds(subtopology_id="0", partitions=[4])]) == 42
+    assert (
+        a.beat(active_tasks=[TaskIds(subtopology_id="0", partitions=[4])])
+        == ErrorCode.INVALID_REQUEST
+    )
 
 
-def test_who_does_not_let_go_is_out(bench: Bench) -> None:
+def test_member_that_does_not_revoke_in_time_is_removed(bench: Bench) -> None:
     a, b = Thread(bench, "a", rebalance_timeout_ms=2000), Thread(bench, "b")
     settle(a)
     b.beat()
@@ -242,8 +260,8 @@ def test_who_does_not_let_go_is_out(bench: Bench) -> None:
     assert (a.beat(), len(b.active)) == (ErrorCode.UNKNOWN_MEMBER_ID, 4)
 
 
-def test_a_member_of_a_full_group_may_join_anew(bench: Bench) -> None:
-    """KAFKA-19233; with its tasks in the answer."""
+def test_member_of_a_full_group_can_rejoin(bench: Bench) -> None:
+    """This covers KAFKA-19233. The response must contain the member's tasks."""
     threads = [Thread(bench, name) for name in "abc"]
     settle(*threads)
     assert Thread(bench, "d").beat() == ErrorCode.GROUP_MAX_SIZE_REACHED
@@ -253,8 +271,8 @@ def test_a_member_of_a_full_group_may_join_anew(bench: Bench) -> None:
     assert threads[0].active == had
 
 
-def test_everybody_learns_the_endpoints(bench: Bench) -> None:
-    def told(response: Any) -> Any:
+def test_members_receive_all_endpoints(bench: Bench) -> None:
+    def reported(response: Any) -> Any:
         return {
             each.user_endpoint.host: {p.topic: p.partitions for p in each.active_partitions}
             for each in response.partitions_by_user_endpoint
@@ -266,13 +284,13 @@ def test_everybody_learns_the_endpoints(bench: Bench) -> None:
     settle(a, b)
     assert a.beat().partitions_by_user_endpoint is None
     everything = {"a": {"t": [0, 1], "one": [0]}, "b": {"t": [2, 3]}}
-    assert told(a.beat(endpoint_information_epoch=0)) == everything
+    assert reported(a.beat(endpoint_information_epoch=0)) == everything
     bench.configure("g", streams_assignment_interval_ms=1000)
     b.beat(member_epoch=-1)
-    assert list(told(a.beat())) == ["a"], "also before its tasks have a new owner"
+    assert list(reported(a.beat())) == ["a"], "also before its tasks have a new owner"
 
 
-def test_a_shutdown_is_told_until_the_group_is_empty(bench: Bench) -> None:
+def test_shutdown_request_is_reported_until_the_group_is_empty(bench: Bench) -> None:
     a, b, c = (Thread(bench, name) for name in "abc")
     settle(a, b)
     a.beat(member_epoch=-1, shutdown_application=True)
@@ -286,13 +304,13 @@ def test_a_shutdown_is_told_until_the_group_is_empty(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("compacted", [False, True])
-def test_a_group_is_as_it_was_when_loaded(bench: Bench, compacted: bool) -> None:
-    """KAFKA-19661, KAFKA-19730: described as stable, with its topology, before any heartbeat."""
+def test_group_is_unchanged_after_reloading(bench: Bench, compacted: bool) -> None:
+    """A loaded group is stable and has its topology before a heartbeat (KAFKA-19661, -19730)."""
     bench.add_topic("log", 4)
     bench.configure("g", streams_num_standby_replicas=1)
     a, b = (Thread(bench, name, subtopology("0", "t", logs="log")) for name in "ab")
     settle(a, b)
-    a.beat(rack_id="moved")  # Its metadata now stand behind its tasks.
+    a.beat(rack_id="moved")  # Its metadata record now follows its assignment record.
     settle(a, b)
     before = described(bench)
     assert (before.group_state, a.standby) == ("Stable", b.active)
@@ -340,7 +358,7 @@ def test_an_empty_group_expires_with_its_offsets(bench: Bench) -> None:
     assert not bench.shard.state.announcements
 
 
-def test_tasks_in_a_response_that_was_lost_come_again(bench: Bench) -> None:
+def test_tasks_are_sent_again_after_a_lost_response(bench: Bench) -> None:
     one, two = Thread(bench, "one"), Thread(bench, "two")
     settle(one)
     two.beat()

@@ -1,4 +1,4 @@
-"""The transaction coordinator decides as Apache Kafka 4.3 does, retries and last epochs too."""
+"""Tests that the transaction coordinator matches Kafka 4.3, including retries and last epochs."""
 
 from itertools import count
 
@@ -24,7 +24,7 @@ P, Q = ("orders", 0), ("orders", 1)
 
 
 class Coordinator:
-    """A shard whose decisions are committed at once, with a clock and the markers it asks for."""
+    """A shard with a fake clock whose records commit immediately. It collects requested markers."""
 
     def __init__(self, transaction_version: int = 2) -> None:
         self.ids = count(1000)
@@ -50,7 +50,7 @@ class Coordinator:
             self.markers.append(order)
 
     def decide(self, operation) -> object:
-        """The answer to a request, or the error code."""
+        """Run an operation and return its response or error code."""
         decision, responses = Decision(), []
         waiter = object()
         try:
@@ -116,7 +116,7 @@ class Coordinator:
 
     @property
     def written(self) -> tuple:
-        """(epoch, state, partitions) of the last record."""
+        """The epoch, state and partitions in the last record."""
         value = self.log[-1].value
         topics = value.transaction_partitions
         partitions = None if topics is None else [(t.topic, t.partition_ids) for t in topics]
@@ -144,7 +144,7 @@ def test_a_transaction_of_version_2_raises_the_epoch_at_its_end(coordinator: Coo
         MarkersToWrite("t", 1000, 1, True, frozenset([P]), 2, coordinator.wall_ms),
     ]
     assert coordinator.written == (1, "CompleteCommit", [])
-    # The answer may have been lost: the same again, but not the opposite.
+    # A retry with the same outcome succeeds, but the opposite outcome is rejected.
     assert coordinator.end(producer) == (1000, 1)
     assert coordinator.end(producer, commit=False) == ErrorCode.INVALID_TXN_STATE
     assert coordinator.add(producer, P) == ErrorCode.PRODUCER_FENCED
@@ -161,12 +161,12 @@ def test_a_transaction_of_version_1_keeps_its_epoch(coordinator: Coordinator) ->
     assert coordinator.written == (0, "CompleteCommit", [])
     assert coordinator.end(producer, version=1) == (-1, -1)
     assert coordinator.end(producer, commit=False, version=1) == ErrorCode.INVALID_TXN_STATE
-    # The known hole: a late request ends the next transaction.
+    # This is version 1's known flaw: a delayed request ends the next transaction.
     coordinator.add(producer, Q, version=1)
     assert coordinator.end(producer, commit=False, version=1) == (-1, -1)
 
 
-def test_nothing_can_be_aborted_but_not_committed(coordinator: Coordinator) -> None:
+def test_empty_transaction_can_be_aborted_but_not_committed(coordinator: Coordinator) -> None:
     producer = coordinator.init()
     assert coordinator.end(producer) == ErrorCode.INVALID_TXN_STATE
     assert coordinator.end(producer, version=1, commit=False) == ErrorCode.INVALID_TXN_STATE
@@ -177,7 +177,7 @@ def test_nothing_can_be_aborted_but_not_committed(coordinator: Coordinator) -> N
     assert coordinator.end((1000, 1), commit=False) == (1000, 2)
 
 
-def test_a_second_producer_aborts_what_the_first_has_open(coordinator: Coordinator) -> None:
+def test_new_producer_aborts_the_open_transaction(coordinator: Coordinator) -> None:
     first = coordinator.init()
     coordinator.add(first, P)
     assert coordinator.init() == ErrorCode.CONCURRENT_TRANSACTIONS
@@ -189,7 +189,7 @@ def test_a_second_producer_aborts_what_the_first_has_open(coordinator: Coordinat
     assert coordinator.end(first) == ErrorCode.PRODUCER_FENCED
 
 
-def test_a_producer_may_ask_for_its_next_epoch_twice(coordinator: Coordinator) -> None:
+def test_epoch_bump_can_be_retried(coordinator: Coordinator) -> None:
     producer = coordinator.init()
     assert coordinator.init(producer) == (1000, 1)
     assert coordinator.init(producer) == (1000, 1)
@@ -203,13 +203,13 @@ def test_timeouts_have_bounds(coordinator: Coordinator, timeout_ms: int) -> None
     assert coordinator.init(timeout_ms=timeout_ms) == ErrorCode.INVALID_TRANSACTION_TIMEOUT
 
 
-def test_who_takes_too_long_is_cut_off_and_can_go_on(coordinator: Coordinator) -> None:
+def test_timed_out_producer_is_fenced_and_can_resume(coordinator: Coordinator) -> None:
     producer = coordinator.init(timeout_ms=3000)
     assert coordinator.shard.next_deadline_ms() is None
     coordinator.add(producer, P)
     coordinator.pass_time(2000)
     assert coordinator.written[1] == "Ongoing"
-    coordinator.add(producer, Q)  # the time counts from the start
+    coordinator.add(producer, Q)  # The timeout still counts from the first partition.
     coordinator.pass_time(10_000)
     assert coordinator.written[:2] == (1, "PrepareAbort")
     coordinator.write_markers()
@@ -219,16 +219,16 @@ def test_who_takes_too_long_is_cut_off_and_can_go_on(coordinator: Coordinator) -
     assert coordinator.init(producer) == (1000, 1)
 
 
-def use_up(coordinator: Coordinator) -> tuple[int, int]:
-    """A producer with the last epoch that is given to any."""
+def exhaust_epochs(coordinator: Coordinator) -> tuple[int, int]:
+    """Return a producer that has reached the last usable epoch."""
     coordinator.init()
     transaction = coordinator.shard.state.transactions["t"]
     coordinator.shard.state.transactions["t"] = transaction._replace(producer_epoch=32766)
     return 1000, 32766
 
 
-def test_epochs_end_and_a_new_producer_id_follows(coordinator: Coordinator) -> None:
-    last = use_up(coordinator)
+def test_exhausted_epochs_lead_to_a_new_producer_id(coordinator: Coordinator) -> None:
+    last = exhaust_epochs(coordinator)
     coordinator.add(last, P)
     assert coordinator.end(last) == (1001, 0)
     assert coordinator.written[:2] == (32767, "PrepareCommit")
@@ -241,10 +241,10 @@ def test_epochs_end_and_a_new_producer_id_follows(coordinator: Coordinator) -> N
     assert coordinator.end(last) == ErrorCode.INVALID_PRODUCER_ID_MAPPING
 
 
-def test_fencing_at_the_last_epoch_uses_up_the_first_of_the_new_id(
+def test_fencing_at_the_last_epoch_consumes_epoch_zero_of_the_new_id(
     coordinator: Coordinator,
 ) -> None:
-    coordinator.add(use_up(coordinator), P)
+    coordinator.add(exhaust_epochs(coordinator), P)
     assert coordinator.init() == ErrorCode.CONCURRENT_TRANSACTIONS
     coordinator.write_markers()
     assert coordinator.init() == (1001, 1)
@@ -253,7 +253,7 @@ def test_fencing_at_the_last_epoch_uses_up_the_first_of_the_new_id(
 def test_initialising_at_the_last_epoch_gives_a_new_id_and_may_be_repeated(
     coordinator: Coordinator,
 ) -> None:
-    last = use_up(coordinator)
+    last = exhaust_epochs(coordinator)
     assert coordinator.init(last) == (1001, 0)
     assert coordinator.init(last) == (1001, 0)
     assert coordinator.init() == (1001, 1)
@@ -279,10 +279,10 @@ def replace_by_initialising(coordinator: Coordinator, last: tuple[int, int]) -> 
 @pytest.mark.parametrize(
     "replace", [replace_by_commit, replace_by_fencing, replace_by_initialising]
 )
-def test_a_replaced_id_is_unknown_once_its_producer_has_asked_for_the_new_one(
+def test_replaced_id_is_unknown_once_the_producer_has_the_new_one(
     coordinator: Coordinator, replace, restart: bool
 ) -> None:
-    last = use_up(coordinator)
+    last = exhaust_epochs(coordinator)
     replace(coordinator, last)
     assert coordinator.init(last) == (1001, 0)
     if restart:
@@ -297,10 +297,10 @@ def test_a_replaced_id_is_unknown_once_its_producer_has_asked_for_the_new_one(
 
 
 @pytest.mark.parametrize("by_itself", [False, True])
-def test_an_id_that_initialising_has_just_replaced_is_fenced_at_its_last_epoch_only(
+def test_id_replaced_by_init_is_fenced_only_at_its_last_epoch(
     coordinator: Coordinator, by_itself: bool
 ) -> None:
-    last = use_up(coordinator)
+    last = exhaust_epochs(coordinator)
     assert coordinator.init(last if by_itself else (-1, -1)) == (1001, 0)
     assert coordinator.end(last) == ErrorCode.PRODUCER_FENCED
     unknown = ErrorCode.INVALID_PRODUCER_ID_MAPPING
@@ -325,7 +325,7 @@ def test_partitions_are_verified(coordinator: Coordinator) -> None:
     )
 
 
-def test_markers_outlive_their_coordinator(coordinator: Coordinator) -> None:
+def test_new_coordinator_requests_the_unwritten_markers(coordinator: Coordinator) -> None:
     producer = coordinator.init()
     coordinator.add(producer, P)
     coordinator.end(producer)
@@ -336,7 +336,7 @@ def test_markers_outlive_their_coordinator(coordinator: Coordinator) -> None:
     coordinator.write_markers()
     assert coordinator.written[1] == "CompleteCommit"
     size = len(coordinator.log)
-    coordinator.markers = lost  # the old coordinator's come late
+    coordinator.markers = lost  # The old coordinator's completions arrive late.
     coordinator.write_markers()
     assert len(coordinator.log) == size
     assert coordinator.shard.next_deadline_ms() is None
@@ -354,7 +354,7 @@ def test_ids_without_transactions_expire(coordinator: Coordinator) -> None:
     assert coordinator.init(producer) == (1001, 0)
 
 
-def test_clusters_that_keep_version_1_write_what_old_nodes_read() -> None:
+def test_transaction_version_0_writes_version_0_records() -> None:
     coordinator = Coordinator(transaction_version=0)
     producer = coordinator.init()
     coordinator.add(producer, P, version=1)
@@ -365,8 +365,8 @@ def test_clusters_that_keep_version_1_write_what_old_nodes_read() -> None:
     assert {record.version for record in coordinator.log} == {0}
 
 
-def test_one_marker_where_the_log_has_no_place_for_the_clients_version() -> None:
-    """A second one would end what the producer has begun meanwhile."""
+def test_markers_are_sent_once_with_version_0_records() -> None:
+    """A second marker would end a transaction that the producer has started since."""
     coordinator = Coordinator(transaction_version=0)
     producer = coordinator.init()
     coordinator.add(producer, P)
@@ -420,7 +420,7 @@ def test_the_next_abort_waits_for_the_markers_and_is_not_fenced(commit: bool) ->
 
 
 def test_a_repeated_completion_does_not_complete_the_next_transaction() -> None:
-    """The write of the first completion has timed out, yet it is in the log."""
+    """The first completion timed out and is retried, although its record is in the log."""
     coordinator = Coordinator()
     producer = coordinator.init()
     coordinator.add(producer, P, version=1)

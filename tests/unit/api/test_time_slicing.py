@@ -1,4 +1,4 @@
-"""Requests about everything there is: the same answers in slices, and others served meanwhile."""
+"""Tests that large requests are served in time slices without blocking other requests."""
 
 import asyncio
 import logging
@@ -47,8 +47,8 @@ async def full(cluster: Any) -> Any:
     return cluster
 
 
-async def begun(cluster: Any, request: Any, version: int) -> "asyncio.Future[Any]":
-    """The request, with a slice for each step, after another one has been answered."""
+async def start_sliced(cluster: Any, request: Any, version: int) -> "asyncio.Future[Any]":
+    """Start a request that yields after every step, and check that another request overtakes it."""
     with slices_of(0):
         asking = asyncio.ensure_future(cluster.ask(request, version))
     await asyncio.sleep(0)
@@ -68,33 +68,33 @@ async def begun(cluster: Any, request: Any, version: int) -> "asyncio.Future[Any
     ],
     ids=lambda value: type(value).__name__,
 )
-async def test_the_answer_is_the_same(
+async def test_sliced_response_equals_the_unsliced_response(
     full: Any, asked: Any, version: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with slices_of(), monkeypatch.context() as patch:
         patch.setattr("minikafka.server.dispatch.long_responses._MAX_STRUCTS_PER_STEP", 1 << 30)
         at_once = await full.ask(asked, version)
     monkeypatch.setattr("minikafka.server.dispatch.long_responses._MAX_STRUCTS_PER_STEP", 10)
-    assert await (await begun(full, asked, version)) == at_once
+    assert await (await start_sliced(full, asked, version)) == at_once
 
 
-async def test_groups_may_go_while_they_are_listed(
+async def test_groups_can_be_deleted_while_they_are_listed(
     full: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
-    listing = await begun(full, ListGroupsRequest(), 5)
+    listing = await start_sliced(full, ListGroupsRequest(), 5)
     await full.ask(DeleteGroupsRequest(groups_names=GROUPS[60:]), 2)
     assert [group.group_id for group in (await listing).groups][:60] == GROUPS[:60]
     assert "group g60 and its offsets were deleted by User:ANONYMOUS from 192.0.2.7" in caplog.text
 
 
-async def test_a_list_of_a_coordinator_that_has_moved_is_no_answer(full: Any) -> None:
-    listing = await begun(full, ListGroupsRequest(), 5)
+async def test_listing_fails_if_a_coordinator_moves(full: Any) -> None:
+    listing = await start_sliced(full, ListGroupsRequest(), 5)
     full.services.groups.close()
     assert (await listing).error_code == ErrorCode.NOT_COORDINATOR
 
 
-async def test_all_offsets_of_a_deleted_topic_go_in_steps(full: Any) -> None:
+async def test_offsets_of_a_deleted_topic_are_removed_in_steps(full: Any) -> None:
     (coordinator,) = full.services.groups.contexts()
     coordinator.on_topics_deleted(["t"])
     assert len(list(coordinator.remove_deleted_topics())) > 1
