@@ -1,8 +1,10 @@
-"""What the active controller decides: pure functions from state and request to records.
+"""The controller's decision logic: pure functions that turn state and a request into records.
 
-`controller.py` is what its host calls: `decide` gives a `Decision` (records and a response), and
-`replay` alone changes state. `commands.py` lists the commands and the function that decides each.
-`replicas` has the rules for ISR, leaders and placement, `nodes` the life of brokers and
-controllers, `access` what concerns users. `periodic_tasks.py` is what no request asks for,
-`activation.py` what a controller writes when it becomes active.
+The runtime calls `controller.py`, where `decide` returns a `Decision` (records and a response) and
+only `replay` changes the metadata. `commands.py` maps each API to the function that decides it.
+
+`replicas` contains the rules for ISRs, leader elections and replica placement. `nodes` handles the
+lifecycle of brokers and controllers, and `access` handles ACLs, credentials and quotas.
+`periodic_tasks.py` contains the background tasks, and `activation.py` builds the records that a
+controller writes when it becomes active.
 """

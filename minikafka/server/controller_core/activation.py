@@ -1,4 +1,4 @@
-"""What a controller writes when it becomes active, and the first records of a cluster."""
+"""Builds the records that a controller writes when it becomes active or bootstraps a cluster."""
 
 from __future__ import annotations
 
@@ -26,17 +26,18 @@ if TYPE_CHECKING:
 
 
 def bootstrap_feature_records() -> list[FeatureLevelRecord]:
-    """What formatting a new cluster leaves in `bootstrap.checkpoint`."""
+    """Return the feature records that formatting a new cluster writes to `bootstrap.checkpoint`."""
     return [FeatureLevelRecord(name=name, feature_level=level) for name, level in BOOTSTRAP_LEVELS]
 
 
 def activation_records(
     state: ControllerState, bootstrap: Sequence[MetadataRecord], *, in_transaction: bool
 ) -> list[MetadataRecord]:
-    """What a new active controller writes first.
+    """Return the records that a controller must write first after it becomes active.
 
-    A transaction that its predecessor left open is aborted; a log without a metadata.version is a
-    new cluster's and gets the bootstrap records, as a transaction where that version knows them.
+    The records abort any transaction that the previous controller left open. A log without a
+    metadata.version belongs to a new cluster, so it also gets the bootstrap records. These are
+    wrapped in a transaction if their metadata.version supports transactions.
     """
     records: list[MetadataRecord] = []
     if in_transaction:
@@ -52,8 +53,8 @@ def _bootstrap_transaction(
     records = [*bootstrap]
     levels = {r.name: r.feature_level for r in bootstrap if isinstance(r, FeatureLevelRecord)}
     if levels.get(ELIGIBLE_LEADER_REPLICAS):
-        # All brokers must agree on the minimum from which eligible replicas follow: it becomes
-        # a config of the cluster and can no longer be one of a broker.
+        # Eligible leader replicas depend on min.insync.replicas, so all brokers must agree on its
+        # value. It becomes a cluster-wide config and can no longer be set per broker.
         records.append(
             ConfigRecord(
                 resource_type=BROKER_RESOURCE,

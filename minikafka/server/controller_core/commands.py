@@ -1,10 +1,10 @@
-"""The commands of the controller, one row for each: all that is particular to it.
+"""The table of controller commands, with one row for each API.
 
-What no row says is the same for all. A command is received on the controllers' listener and, where
-Kafka's brokers offer it, on the clients', which pass it on to the active controller
-(`api/controller/commands.py`). `ClusterController.decide` calls the function that the row names;
-the records of its decision are appended, and its response leaves when they are committed
-(`controller_server/quorum_controller.py`).
+A row holds everything that is specific to its command. The rest is common to all commands. A
+command arrives on the controller listener or, if Kafka's brokers offer the API, on a client
+listener, from where the broker forwards it to the active controller (`api/controller/commands.py`).
+`ClusterController.decide` calls the function in the row. The runtime appends the resulting records
+and sends the response after they are committed (`controller_runtime/quorum_controller.py`).
 """
 
 from __future__ import annotations
@@ -50,11 +50,14 @@ if TYPE_CHECKING:
 
 
 class Command(NamedTuple):
-    """`decide` reads the state and changes nothing.
+    """Describes how the controller authorizes, decides and rejects the requests of one API.
 
-    `refusal` is for responses that tell an error of each element; without it the response has an
-    `error_code` of its own. `needs` are the rights on the cluster without which it is refused as a
-    whole, `checks` those about which `decide` asks `context.caller` itself.
+    Attributes:
+        decide: Reads the state and returns a decision, without changing the metadata.
+        refusal: Fills in a response that has an error code for each element of the request. If
+            None, the response has a top-level `error_code`.
+        needs: The permissions on the cluster that the whole request requires.
+        checks: The permissions that `decide` checks itself through `context.caller`.
     """
 
     decide: Callable[[ControllerState, Any, ControllerRequestContext], Decision[Any]]
@@ -127,7 +130,7 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
 
 
 def require_rights(request: Message, caller: Caller) -> None:
-    """Raises KafkaError 31 unless `caller` has what the command `needs`."""
+    """Raise `CLUSTER_AUTHORIZATION_FAILED` if `caller` lacks a permission the command needs."""
     command = COMMANDS[ApiKey(request.api_key)]
     assert command.needs is not None or command.checks, "a command must state its rights"
     for right in command.needs or ():
@@ -136,7 +139,7 @@ def require_rights(request: Message, caller: Caller) -> None:
 
 
 def timeout_ms(request: Message) -> int | None:
-    """How long the request may take; None for one that does not say, or is not held to it."""
+    """Return the request's timeout, or None if it has none or its command ignores the timeout."""
     command = COMMANDS.get(ApiKey(request.api_key))
     if command is not None and command.ignores_timeout:
         return None

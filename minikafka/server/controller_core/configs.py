@@ -1,7 +1,8 @@
-"""IncrementalAlterConfigs (44) and AlterConfigs (33): dynamic configs of every kind of resource.
+"""Handles IncrementalAlterConfigs and AlterConfigs, which change dynamic configs.
 
-Each resource is changed or refused as a whole, independently of the others. `settings` knows which
-keys and values there are; this module checks that the resource exists and writes the records.
+The changes to each resource are applied atomically, and errors are reported per resource. The
+`settings` package validates the keys and values. This module checks that the resource exists and
+builds the records.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ def incremental_alter_configs(
     request: incremental.IncrementalAlterConfigsRequest,
     context: ControllerRequestContext,
 ) -> Decision[incremental.IncrementalAlterConfigsResponse]:
-    """Single keys set, removed, appended to or subtracted from (KIP-339)."""
+    """Set, delete, append to or subtract from individual config keys (KIP-339)."""
 
     def operations(resource: incremental.AlterConfigsResource) -> list[Alteration]:
         return [(c.name, c.config_operation, c.value) for c in resource.configs]
@@ -75,7 +76,7 @@ def alter_configs(
     request: replacing.AlterConfigsRequest,
     context: ControllerRequestContext,
 ) -> Decision[replacing.AlterConfigsResponse]:
-    """All configs of a resource replaced by those given; what is not given is removed."""
+    """Replace all dynamic configs of each resource. Keys that the request omits are removed."""
 
     def operations(resource: replacing.AlterConfigsResource) -> list[Alteration]:
         given = {config.name: config.value for config in resource.configs}
@@ -99,7 +100,10 @@ def _alter_all(
     response: Any,
     new_result: Callable[..., Any],
 ) -> list[MetadataRecord]:
-    """Alter each resource of either request; adds their results to the response."""
+    """Return the records that alter all resources in the request.
+
+    The result for each resource is added to `response`.
+    """
     records: list[MetadataRecord] = []
     counts = Counter((r.resource_type, r.resource_name) for r in request.resources)
     for resource in request.resources:
@@ -119,7 +123,7 @@ def _alter_all(
 def _alter(
     state: ControllerState, resource: _Resource, operations: Sequence[Alteration]
 ) -> list[MetadataRecord]:
-    """The records that carry out `operations` on the configs of `resource`."""
+    """Return the records that apply `operations` to the configs of `resource`."""
     key = (resource.resource_type, resource.resource_name)
     present = state.image.config(*key)
     try:
@@ -129,8 +133,8 @@ def _alter(
     changed = {
         name: altered.get(name)
         for name, _, _ in operations
-        # A broker's key is written even if its value stays the same: brokers then reload the files
-        # (key stores) that the value names (KAFKA-14136).
+        # A broker config is written even if its value is unchanged, because that makes brokers
+        # reload the file (such as a key store) that the value names (KAFKA-14136).
         if altered.get(name) != present.get(name) or key[0] == BROKER_RESOURCE
     }
     for value in changed.values():
@@ -183,7 +187,10 @@ def _altered(
 
 
 def _check_broker(state: ControllerState, name: str) -> None:
-    """The broker must exist; it has itself checked what it can change while it runs."""
+    """Check that `name` is empty or the id of a registered broker.
+
+    The broker has already checked which of its configs can be changed dynamically.
+    """
     if not name:
         return
     if not (name.isascii() and name.isdecimal()):

@@ -1,8 +1,8 @@
-"""The controller as a state machine: commands give decisions, records change state.
+"""The controller as a state machine: commands produce decisions, and records change the state.
 
-Its host appends the records of a decision to the metadata log and replays them here at once, so
-that the next command is decided on the new state; the response leaves when they are committed. A
-controller that is not active only replays.
+The runtime appends the records of each decision to the metadata log and immediately replays them
+here, so that the next command sees the new state. The response is sent after the records are
+committed. A standby controller only replays records.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 class ClusterController:
-    """Owns the state of the controller: all that is appended, and who is alive."""
+    """Owns the controller's state: the metadata, committed or not, and the broker sessions."""
 
     __slots__ = ("_loader", "_periodic_tasks", "state")
 
@@ -52,7 +52,7 @@ class ClusterController:
 
     @property
     def image(self) -> MetadataImage:
-        """The metadata with everything appended, committed or not."""
+        """The metadata image that includes all appended records, even uncommitted records."""
         return self.state.image
 
     # -- replay -----------------------------------------------------------------------------------
@@ -60,7 +60,7 @@ class ClusterController:
     def replay(
         self, records: Sequence[MetadataRecord], *, last_offset: int, epoch: int, wall_ms: int
     ) -> None:
-        """Take in one batch of the log."""
+        """Apply one batch of the metadata log to the controller's state."""
         delta = MetadataDelta()
         self._loader.replay_batch(
             records, last_offset=last_offset, epoch=epoch, wall_ms=wall_ms, delta=delta
@@ -70,21 +70,24 @@ class ClusterController:
     def skip_control_batch(
         self, *, last_offset: int, epoch: int, wall_ms: int, kraft_version: int | None = None
     ) -> None:
-        """Go past a batch that is the quorum's own."""
+        """Advance the image's offset past a batch of Raft control records."""
         self._loader.skip_control_batch(
             last_offset=last_offset, epoch=epoch, wall_ms=wall_ms, kraft_version=kraft_version
         )
 
     def reload(self, committed: MetadataLoader) -> None:
-        """Forget what was appended and never committed: go on from a copy of what was.
+        """Discard all uncommitted changes and continue from a copy of the committed metadata.
 
-        For a controller that is deposed, and for one whose log is continued from a snapshot.
+        This is needed when the controller loses leadership or loads a snapshot.
         """
         self._loader = committed.copy()
         self.state.load(self._loader.image)
 
     def activate(self, bootstrap: Sequence[MetadataRecord], now_ms: int) -> Decision[None]:
-        """Take over, with everything in the log replayed; `bootstrap` for a log that is empty."""
+        """Make this the active controller, and return the first records that it must write.
+
+        The whole log must have been replayed. `bootstrap` is used only if the log is empty.
+        """
         self.state.sessions.begin(self.image.brokers.values(), now_ms)
         self._periodic_tasks.begin(now_ms)
         in_transaction = self._loader.transaction_offset >= 0
@@ -96,22 +99,26 @@ class ClusterController:
     # -- decide -----------------------------------------------------------------------------------
 
     def decide(self, request: Message, context: ControllerRequestContext) -> Decision[Message]:
-        """Decide one of `COMMANDS`. KafkaError: the request is refused as a whole."""
+        """Decide a request whose API is listed in `COMMANDS`.
+
+        Raises `KafkaError` if the whole request is rejected.
+        """
         return COMMANDS[ApiKey(request.api_key)].decide(self.state, request, context)
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> Decision[None]:
-        """This process of the broker has ended."""
+        """Fence a broker whose process with the given broker epoch has exited."""
         return brokers.fence_dead_broker(self.state, broker_id, broker_epoch)
 
     def run_periodic_tasks(
         self, now_ms: int, *, has_other_nodes: bool, wall_ms: int = 0
     ) -> Decision[bool]:
-        """What is due by now without anybody asking; called again at once while it answers True.
+        """Run the next periodic task that is due.
 
-        `has_other_nodes` whether anybody but this node follows the log. Tokens end by `wall_ms`.
+        If the response is True, call this method again immediately. `has_other_nodes` says whether
+        any other node replicates the log. `wall_ms` is used to expire delegation tokens.
         """
         return self._periodic_tasks.decide(now_ms, wall_ms, has_other_nodes=has_other_nodes)
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
-        """When the next periodic task is due if nothing else happens; may be infinite."""
+        """Return when the next periodic task is due, or infinity if none is scheduled."""
         return self._periodic_tasks.next_due_ms(has_other_nodes=has_other_nodes)

@@ -1,4 +1,4 @@
-"""The context in which a command of the controller is decided, and its result."""
+"""The request context that a controller command receives, and the decision that it returns."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class ControllerRequestContext(NamedTuple):
-    """The request's version, who has sent it, and when it is decided by loop and wall clock."""
+    """The version and sender of a request, and the time at which the controller decides it."""
 
     version: int
     now_ms: int
@@ -26,17 +26,22 @@ class ControllerRequestContext(NamedTuple):
     wall_ms: int = 0
 
     def charge(self, partition_count: int) -> None:
-        """A topic is about to gain or lose so many partitions (KIP-599). Raises KafkaError 89."""
+        """Charge the creation or deletion of partitions to the client's mutation quota (KIP-599).
+
+        Raises `THROTTLING_QUOTA_EXCEEDED` if the quota is exhausted.
+        """
         if self.mutation_quota is not None:
             self.mutation_quota.charge(partition_count)
 
 
 class Decision(decision.Decision["Sequence[MetadataRecord]", ResponseT]):
-    """Metadata records, and the response to the one request that asked.
+    """The metadata records that a request produces, together with the response to the request.
 
-    An `atomic` decision goes into one batch, so that it happens as a whole or not at all. One that
-    is not may be cut between records when it is large (the leaders of ten thousand partitions).
-    `kraft_version`: the quorum is to raise its own to this; its records are none of the metadata's.
+    An `atomic` decision is written as a single batch. A large non-atomic decision, such as new
+    leaders for ten thousand partitions, may be split into several batches.
+
+    If `kraft_version` is set, the quorum must upgrade to that version. The upgrade uses Raft
+    control records, not metadata records.
     """
 
     __slots__ = ("atomic", "kraft_version")

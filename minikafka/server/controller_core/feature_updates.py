@@ -1,6 +1,6 @@
-"""UpdateFeatures (57): finalised levels go up and down, within what is supported (KIP-584).
+"""Handles UpdateFeatures, which upgrades and downgrades finalized feature levels (KIP-584).
 
-All updates of a request happen or none. A level is only finalised if this controller and
+The updates in a request are applied atomically. A level is finalized only if this controller and
 every registered broker and controller support it.
 """
 
@@ -38,11 +38,11 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
 
 RECORDS_CHANGED: Final = (8, 11, 13, 14, 15, 17, 23, 30)
-"""Levels of metadata.version that brought new records or fields, which a lower one would lose."""
+"""The metadata.version levels that added records or fields, which a downgrade would lose."""
 
 
 class UpgradeType(IntEnum):
-    """What the client allows to happen."""
+    """The kind of feature level change that the client allows."""
 
     UPGRADE = 1
     SAFE_DOWNGRADE = 2
@@ -52,7 +52,7 @@ class UpgradeType(IntEnum):
 def update_features(
     state: ControllerState, request: UpdateFeaturesRequest, context: ControllerRequestContext
 ) -> Decision[UpdateFeaturesResponse]:
-    """Finalise levels. KafkaError 95 naming the first update that may not be."""
+    """Finalize feature levels. Raises `INVALID_UPDATE_VERSION` for the first invalid update."""
     levels = dict(state.image.features)
     changed: dict[str, int] = {}
     for update in request.feature_updates:
@@ -70,7 +70,7 @@ def update_features(
     kraft_version = changed.pop(KRAFT_VERSION, None)
     records = [] if request.validate_only else list(_records(state, changed))
     results = [
-        # "NONE" is how Kafka's own answer names the error that there is not (up to v1).
+        # Up to version 1, Kafka reports success with the error message "NONE".
         UpdatableFeatureResult(feature=name, error_message="NONE")
         for name in dict.fromkeys(update.feature for update in request.feature_updates)
     ]
@@ -82,7 +82,7 @@ def update_features(
 
 
 class _UpdateRefused(Exception):
-    """Why a level cannot be finalised."""
+    """Raised when a feature level cannot be finalized."""
 
     def __init__(self, update: FeatureUpdateKey, reason: str) -> None:
         super().__init__(
@@ -117,7 +117,10 @@ def _upgrade_type(update: FeatureUpdateKey, version: int) -> int:
 def _check(
     state: ControllerState, update: FeatureUpdateKey, upgrade_type: int, levels: dict[str, int]
 ) -> None:
-    """Raises _UpdateRefused; `levels` are those with the updates before this one."""
+    """Raise `_UpdateRefused` if the update is invalid.
+
+    `levels` already includes the earlier updates of the same request.
+    """
     name, wanted = update.feature, update.max_version_level
     current = levels.get(name, 0)
     if upgrade_type not in list(UpgradeType):
@@ -148,7 +151,7 @@ def _check(
 
 
 def _not_supported(state: ControllerState, name: str, level: int) -> str | None:
-    """Why this level cannot be had: nobody knows it, or some node would not understand it."""
+    """Return the reason why the cluster cannot use this feature level, or None if it can."""
     if name not in SUPPORTED:
         if level == 0:
             return f"Feature {name} not found."
@@ -193,7 +196,7 @@ def _records(state: ControllerState, changed: dict[str, int]) -> Iterator[Metada
 
 
 def _cluster_wide_min_insync_replicas(state: ControllerState) -> Iterator[MetadataRecord]:
-    """All brokers must use the same min.insync.replicas from now on (KIP-966)."""
+    """Yield the records that give all brokers the same min.insync.replicas (KIP-966)."""
     if MIN_INSYNC_REPLICAS not in state.image.cluster_configs:
         yield ConfigRecord(
             resource_type=BROKER_RESOURCE,
@@ -209,7 +212,10 @@ def _cluster_wide_min_insync_replicas(state: ControllerState) -> Iterator[Metada
 
 
 def _clear_elr(state: ControllerState) -> Iterator[MetadataRecord]:
-    """Without the feature leaders come from the ISR alone, so it takes over where it is empty."""
+    """Yield the records that clear the eligible leader replicas (ELR) of all partitions.
+
+    Without the ELR feature, leaders come only from the ISR, so an empty ISR is replaced by the ELR.
+    """
     for topic, index, partition in state.image.partitions():
         if partition.elr:
             yield PartitionChangeRecord(

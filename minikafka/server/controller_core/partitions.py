@@ -1,4 +1,4 @@
-"""CreatePartitions (37), and new partitions in general: assigned by the request or placed."""
+"""Handles CreatePartitions, and builds new partitions with manual or automatic assignments."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
 
 RECORDS_PER_REQUEST = 10_000
-"""All records of a request go into one batch, and the followers of the log fetch up to 8 MiB."""
+"""The maximum number of records that one request may produce.
+
+All records of a request go into one batch, and followers fetch at most 8 MiB at a time.
+"""
 _WITHOUT_MESSAGE = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -40,7 +43,7 @@ _WITHOUT_MESSAGE = (
 def create_partitions(
     state: ControllerState, request: CreatePartitionsRequest, context: ControllerRequestContext
 ) -> Decision[CreatePartitionsResponse]:
-    """More partitions for existing topics; each topic fails by itself."""
+    """Add partitions to existing topics. Errors are reported per topic."""
     records: list[MetadataRecord] = []
     results = []
     by_name: dict[str, list[CreatePartitionsTopic]] = {}
@@ -68,7 +71,10 @@ def create_partitions(
 def _more_partitions(
     state: ControllerState, wanted: CreatePartitionsTopic, most: int
 ) -> list[MetadataRecord]:
-    """One record for each; `most` is how many the request may still add."""
+    """Return a record for each partition to add to a topic.
+
+    `most` is the number of partitions that the request may still add.
+    """
     topic = state.image.topics.get(wanted.name)
     if topic is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -81,7 +87,7 @@ def _more_partitions(
             f"{wanted.count} would not be an increase."
         )
     if topic.name in INTERNAL_TOPICS:
-        # ADR 15
+        # Internal topics cannot grow (ADR 15).
         raise _invalid_count(
             f"{topic.name} keeps its {present} partition(s): they tell where each group or "
             "transaction is stored, and with more of them nothing stored so far would be found. "
@@ -95,7 +101,7 @@ def _more_partitions(
             f"{len(assignments)} assignment(s) were specified."
         )
     if additional > most:
-        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)  # as Kafka does
+        raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)  # Kafka returns the same error.
     replication_factor = len(next(iter(topic.partitions.values())).replicas)
     if assignments is None:
         chosen = placed_partitions(state, additional, replication_factor)
@@ -111,11 +117,12 @@ def _more_partitions(
 def placed_partitions(
     state: ControllerState, count: int, replication_factor: int
 ) -> list[PartitionImage]:
-    """`count` new partitions where the placement wants them."""
+    """Return `count` new partitions whose replicas are placed automatically."""
     placed = place_replicas(state.image.brokers, count, replication_factor, state.random)
     if any(len(broker.log_dirs) > 1 for broker in state.image.brokers.values()):
         return [_new_partition(state, replicas) for replicas in placed]
-    # Without a choice of directories, partitions on the same brokers are equal.
+    # If no broker has a choice of directories, partitions on the same brokers are equal and can
+    # share one object.
     new_partition = cache(partial(_new_partition, state))
     return [new_partition(tuple(replicas)) for replicas in placed]
 
@@ -123,7 +130,7 @@ def placed_partitions(
 def assigned_partition(
     state: ControllerState, index: int, replicas: Sequence[int]
 ) -> PartitionImage:
-    """A new partition on brokers named in the request (checked before)."""
+    """Return a new partition with a manual assignment that `check_assignment` has accepted."""
     if not any(state.is_active(replica) for replica in replicas):
         raise invalid_assignment(
             "All brokers specified in the manual partition assignment for partition "
@@ -135,7 +142,10 @@ def assigned_partition(
 def check_assignment(
     state: ControllerState, replicas: Sequence[int], replication_factor: int | None
 ) -> None:
-    """Whether these brokers can hold a partition; `replication_factor` is that of the others."""
+    """Raise `INVALID_REPLICA_ASSIGNMENT` unless `replicas` is a valid manual assignment.
+
+    `replication_factor` is the replica count of the topic's other partitions, if it must match.
+    """
     if not replicas:
         raise invalid_assignment("The manual partition assignment includes an empty replica list.")
     ordered = sorted(replicas)
@@ -179,7 +189,7 @@ def _invalid_count(text: str) -> KafkaError:
 
 
 def _new_partition(state: ControllerState, replicas: Sequence[int]) -> PartitionImage:
-    """All replicas that are up are in sync (with an empty log); the first of them leads."""
+    """Return a new partition whose ISR contains all active replicas, led by the first of them."""
     isr = [replica for replica in replicas if state.is_active(replica)]
     assert isr, "a replica that is up was asked for"
     return PartitionImage(
@@ -192,10 +202,10 @@ def _new_partition(state: ControllerState, replicas: Sequence[int]) -> Partition
 
 
 def choose_directory(state: ControllerState, broker_id: int) -> UUID:
-    """Where the replica goes on its broker: of the directories that take new ones (KIP-858) the one
-    with the fewest partitions.
+    """Choose the log directory for a new replica on the given broker (KIP-858).
 
-    Kafka leaves it open when there are several and has the broker choose so, and report its choice.
+    The result is the uncordoned directory with the fewest partitions. Kafka uses the same rule, but
+    lets the broker make the choice and report it.
     """
     broker = state.image.brokers[broker_id]
     cordoned = broker.cordoned_log_dirs or ()

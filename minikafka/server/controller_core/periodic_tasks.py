@@ -1,13 +1,13 @@
-"""What the active controller does without being asked.
+"""The background tasks of the active controller.
 
-- Fence brokers whose sessions have expired, one at a time: who leads the next one's partitions
-  depends on this one being fenced.
-- Move leadership back to preferred replicas every `leader.imbalance.check.interval.seconds`.
-- Every five minutes elect leaders for partitions that have none: their topic may allow unclean
-  elections by now.
+- Fence brokers whose sessions have expired. They are fenced one at a time, because fencing a broker
+  affects the leader elections for the next broker.
+- Move leadership back to the preferred replicas every `leader.imbalance.check.interval.seconds`.
+- Every five minutes, try to elect leaders for leaderless partitions, because their topics may now
+  allow unclean elections.
 - Remove expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
-- Write a no-op record every `metadata.max.idle.interval.ms`, so that other nodes see that the log
-  goes on.
+- Write a no-op record every `metadata.max.idle.interval.ms`, so that other nodes see the log
+  advance.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ if TYPE_CHECKING:
 
 UNCLEAN_INTERVAL_MS: Final = 300_000
 ELECTIONS_AT_ONCE: Final = 1000
-"""More are split over several decisions, so that requests are decided in between."""
+"""The maximum number of elections per decision, so that requests can run between decisions."""
 
 
 class PeriodicTasks:
-    """Knows when each task is due next; not replicated, so a new active controller begins anew."""
+    """Schedules the periodic tasks. The schedule restarts whenever a controller becomes active."""
 
     __slots__ = ("_balance_ms", "_no_op_ms", "_state", "_tokens_ms", "_unclean_ms")
 
@@ -46,21 +46,21 @@ class PeriodicTasks:
         self.begin(0)
 
     def begin(self, now_ms: int) -> None:
-        """This controller has become active."""
+        """Restart the timers of all tasks when this controller becomes active."""
         self._balance_ms = now_ms + self._balance_interval_ms
         self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
         self._no_op_ms = now_ms + self._idle_interval_ms
         self._tokens_ms = now_ms + self._state.settings.delegation_token_expiry_check_interval_ms
 
     def next_due_ms(self, *, has_other_nodes: bool) -> float:
-        """When the next task is due; infinite if none is."""
+        """Return the time at which the next task is due, or infinity if none is scheduled."""
         image = self._state.image
         expiry_ms = self._state.sessions.next_expiry_ms(image.brokers.values())
         no_op_ms = self._no_op_ms if has_other_nodes else inf
         return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
 
     def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
-        """The first task that is due; the response says whether to call again at once."""
+        """Run the first task that is due. The response is True if more tasks may be due."""
         state = self._state
         broker = state.sessions.expired(state.image.brokers.values(), now_ms)
         if broker is not None:
@@ -96,7 +96,7 @@ class PeriodicTasks:
 
 
 def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
-    """Where the preferred replica could lead and does not."""
+    """Yield the elections that move leadership back to preferred replicas that are able to lead."""
 
     def is_affected(partition: PartitionImage) -> bool:
         return partition.leader != partition.replicas[0]
@@ -105,5 +105,7 @@ def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeReco
 
 
 def _unclean_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
-    """Where nobody leads; by the rules of each topic, which may allow an unclean election."""
+    """Yield elections for leaderless partitions, including unclean elections if a topic allows
+    them.
+    """
     return leader_elections(state, lambda p: p.leader == NO_LEADER, None)

@@ -1,4 +1,4 @@
-"""AllocateProducerIds (67): blocks of producer ids, never given out twice."""
+"""Handles AllocateProducerIds, which gives brokers blocks of producer ids that are never reused."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ BLOCK_SIZE = 1000
 def allocate_producer_ids(
     state: ControllerState, request: AllocateProducerIdsRequest, context: ControllerRequestContext
 ) -> Decision[AllocateProducerIdsResponse]:
-    """The next block, for a broker in its present epoch (KafkaError STALE_BROKER_EPOCH)."""
+    """Allocate the next block of producer ids to a broker.
+
+    Raises `STALE_BROKER_EPOCH` if the request does not carry the broker's current epoch.
+    """
     check_broker_epoch(state, request.broker_id, request.broker_epoch)
     start = state.image.next_producer_id
     record = ProducerIdsRecord(

@@ -1,6 +1,6 @@
-"""Refuses commands whose response has an error code for each element of the request.
+"""Builds error responses for APIs that have an error code for each element of the request.
 
-The same elements, fields and texts as in `getErrorResponse` of Kafka's requests.
+The elements, fields and messages match `getErrorResponse` in Kafka's request classes.
 """
 
 from __future__ import annotations
@@ -13,11 +13,14 @@ from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import ZERO_UUID
 
 Refusal = Callable[[Any, Any, KafkaError], None]
-"""`refuse(request, response, error)` fills in the elements of the response."""
+"""A function `refuse(request, response, error)` that sets `error` on each response element."""
 
 
 def error_text(error: KafkaError) -> str | None:
-    """None for a text that says no more than the code, and for a fault of ours."""
+    """Return the message to send for `error`.
+
+    Return None if the message is just the error code's default, or if the error is an internal one.
+    """
     is_telling = error.message != error.code.message
     return (
         error.message if is_telling and error.code is not ErrorCode.UNKNOWN_SERVER_ERROR else None
@@ -31,9 +34,11 @@ def refuse_each(
     within: Refusal | None = None,
     text: Callable[[KafkaError], str | None] = error_text,
 ) -> Refusal:
-    """An element of the response's list `answered` for each of the request's list `requested`.
+    """Return a function that adds an error element to the response for each request element.
 
-    `names` are the fields by which both name it; `within` refuses what is in it instead.
+    `requested` and `answered` name the list fields of the request and the response. `names` are the
+    identifying fields to copy. If `within` is given, it sets the error on the nested elements
+    instead.
     """
 
     def refuse(request: Any, response: Any, error: KafkaError) -> None:
@@ -58,7 +63,7 @@ def _refuse_elections(request: Any, response: Any, error: KafkaError) -> None:
 
 
 def refuse_deletions(request: Any, response: Any, error: KafkaError) -> None:
-    """Topics by name or by id; Kafka tells them the code alone."""
+    """Set `error` on each topic of a DeleteTopics request. As in Kafka, no message is included."""
     result = _element_class(response, "responses")
     asked = [(name, ZERO_UUID) for name in request.topic_names]
     asked += [(topic.name, topic.topic_id) for topic in request.topics]
@@ -68,7 +73,7 @@ def refuse_deletions(request: Any, response: Any, error: KafkaError) -> None:
 
 
 def refuse_credentials(request: Any, response: Any, error: KafkaError) -> None:
-    """Each user once, however many of his credentials were to change."""
+    """Set `error` once for each user, even if the request changes several of its credentials."""
     result = _element_class(response, "results")
     users = dict.fromkeys(change.name for change in [*request.deletions, *request.upsertions])
     response.results = [

@@ -1,4 +1,4 @@
-"""What all commands read: the metadata with everything appended, and who is alive."""
+"""The state that all controller commands read: the latest metadata and the broker sessions."""
 
 from __future__ import annotations
 
@@ -24,11 +24,14 @@ if TYPE_CHECKING:
 
 
 class ControllerState:
-    """The active controller's state: `image` is replicated, `sessions` are this process's own.
+    """The controller's state. `image` is replicated, while `sessions` is local to this process.
 
-    `settings` are this node's: its defaults are the cluster's while it is the active controller.
-    `new_uuid` makes topic ids. `can_upgrade_kraft_version` asks the quorum, whose matter that is.
-    `first_leader_epoch` is that of new partitions: 0, except in a test cluster that has been reset.
+    Attributes:
+        settings: This node's settings, which provide the cluster's defaults while it is active.
+        new_uuid: Generates ids, such as topic ids.
+        can_upgrade_kraft_version: Asks the Raft quorum whether it can upgrade to a given level.
+        first_leader_epoch: The leader epoch of new partitions. It is 0 except in a test cluster
+            that has been reset.
     """
 
     __slots__ = (
@@ -60,7 +63,8 @@ class ControllerState:
         self.first_leader_epoch = 0
         self.image = MetadataImage()
         self.sessions = BrokerSessions(settings.broker_session_timeout_ms, settings.node_id)
-        # Topics with a dot or underscore in their names, which may collide in metrics.
+        # This index holds the topics whose names contain a dot or an underscore, because such names
+        # can collide in metric names.
         self._names_by_collision_key: dict[str, dict[str, None]] = {}
         self._directory_counts: Counter[UUID] | None = None
 
@@ -77,14 +81,14 @@ class ControllerState:
         return has_directories(self.metadata_version)
 
     def load(self, image: MetadataImage) -> None:
-        """Go on from this image, which becomes its own."""
+        """Replace the current metadata with `image`, which this object then owns."""
         self.image = image
         self._directory_counts = None
         self._names_by_collision_key = {}
         self._add_names(image.topics)
 
     def names_changed(self, delta: MetadataDelta) -> None:
-        """Keep the index of names that may collide; called after each replayed batch."""
+        """Update the index of topic names that may collide. Call this after each replayed batch."""
         if delta.deleted_topics:
             self._directory_counts = None
         for name in delta.deleted_topics:
@@ -99,11 +103,17 @@ class ControllerState:
                 self._names_by_collision_key.setdefault(collision_key(name), {})[name] = None
 
     def colliding_topic(self, name: str) -> str | None:
-        """An existing topic whose name is the same in metrics, which turn dots into underscores."""
+        """Return an existing topic whose name equals `name` once dots are replaced by underscores.
+
+        Such names would collide in metric names. Return None if there is no such topic.
+        """
         return next(iter(self._names_by_collision_key.get(collision_key(name), ())), None)
 
     def partitions_by_directory(self) -> Counter[UUID]:
-        """How many replicas each log directory holds; the caller adds those that it places."""
+        """Return the number of replicas in each log directory.
+
+        The result is cached, and the caller must increment it for each replica that it places.
+        """
         if self._directory_counts is None:
             self._directory_counts = Counter(
                 directory
@@ -113,20 +123,21 @@ class ControllerState:
         return self._directory_counts
 
     def is_active(self, broker_id: int) -> bool:
-        """Whether this broker may lead partitions and be in an ISR."""
+        """Return whether the broker may lead partitions and be in an ISR."""
         broker = self.image.brokers.get(broker_id)
         return broker is not None and broker.is_active
 
     def topic_defaults(self) -> TopicSettings:
-        """What holds for a topic that sets nothing itself."""
+        """Return the settings that apply to a topic without config overrides."""
         image = self.image
         own_configs = image.broker_configs(self.settings.node_id)
         return TopicSettings.resolve({}, self.settings, own_configs, image.cluster_configs)
 
     def partition_rules(self, topic: TopicImage, defaults: TopicSettings) -> PartitionRules:
-        """What decides over ISR and leadership of this topic's partitions.
+        """Return the settings that control ISR changes and leader elections for a topic.
 
-        Two keys only, for this is asked of every topic when a broker comes or goes.
+        Only two config keys are read, because this runs for every topic when a broker starts or
+        stops.
         """
         configs = self.image.topic_configs(topic.name)
         min_isr = configs.get("min.insync.replicas")

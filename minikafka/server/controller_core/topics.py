@@ -1,6 +1,6 @@
-"""CreateTopics (19) and DeleteTopics (20).
+"""Handles CreateTopics and DeleteTopics.
 
-Each topic of a request fails by itself; the texts are Kafka's, as client logs show them.
+Errors are reported per topic. The error messages match Kafka's, because they appear in client logs.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ DEFAULT = -1
 def create_topics(
     state: ControllerState, request: CreateTopicsRequest, context: ControllerRequestContext
 ) -> Decision[CreateTopicsResponse]:
-    """New topics. Answers come in the order asked for, duplicates and denied ones last."""
+    """Create topics. Results are in request order, with duplicate and unauthorized topics last."""
     by_name: dict[str, list[CreatableTopic]] = {}
     for topic in request.topics:
         by_name.setdefault(topic.name, []).append(topic)
@@ -91,7 +91,7 @@ def _may_create(caller: Caller, name: str) -> bool:
 
 
 def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
-    """Who may create a topic need not be allowed to see its configs (KIP-525)."""
+    """Remove the configs from `result` if the caller is not allowed to describe them (KIP-525)."""
     if result.error_code or caller.may(Right.DESCRIBE_TOPIC_CONFIGS, result.name):
         return result
     return CreatableTopicResult(
@@ -103,7 +103,10 @@ def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopic
 
 
 def _check_partition_count(state: ControllerState, topics: list[CreatableTopic]) -> None:
-    """Checked before anything is placed: a request may ask for two billion partitions."""
+    """Raise `POLICY_VIOLATION` if the request would create too many partitions.
+
+    This runs before replica placement, because a request can specify two billion partitions.
+    """
     count = 0
     for asked in topics:
         if asked.assignments:
@@ -121,10 +124,13 @@ def _check_partition_count(state: ControllerState, topics: list[CreatableTopic])
 def _new_topics(
     state: ControllerState, topics: list[CreatableTopic], context: ControllerRequestContext
 ) -> tuple[list[MetadataRecord], list[CreatableTopicResult]]:
-    """Each topic fails by itself, unless there are too many records: then KafkaError for all."""
+    """Return the records that create the topics, and a result for each topic.
+
+    Raises `POLICY_VIOLATION` for the whole request if it would produce too many records.
+    """
     records: list[MetadataRecord] = []
     results = []
-    # Describing the configs is most of the work, and many topics are often created with the same.
+    # Describing the configs is the most expensive step, and topics often share the same configs.
     described: dict[tuple[tuple[str, str | None], ...], list[CreatableTopicConfigs]] = {}
     for asked in topics:
         try:
@@ -146,7 +152,10 @@ def _new_topics(
 
 
 def _new_topic(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
-    """The partitions of the topic asked for; KafkaError if it may not exist."""
+    """Validate a requested topic and return its partitions.
+
+    Raises `KafkaError` if it is invalid.
+    """
     _check_name(state, asked.name)
     configs = {config.name: config.value for config in asked.configs}
     try:
@@ -191,7 +200,7 @@ def _check_name(state: ControllerState, name: str) -> None:
 
 
 def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
-    """Partitions on the brokers that the request names."""
+    """Return the partitions of a topic that has a manual replica assignment."""
     if asked.replication_factor != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but replication factor was not set to -1."
@@ -273,7 +282,7 @@ def _topic_records(
 def delete_topics(
     state: ControllerState, request: DeleteTopicsRequest, context: ControllerRequestContext
 ) -> Decision[DeleteTopicsResponse]:
-    """Topics named (up to v5) or named or identified (v6) are removed, with their configs."""
+    """Delete topics and their configs. Since version 6, topics can also be specified by id."""
     if not state.settings.delete_topic_enable:
         if context.version < 3:
             raise _invalid_request("This version does not support topic deletion.")
@@ -281,7 +290,7 @@ def delete_topics(
     asked = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
     records: list[MetadataRecord] = []
     responses = []
-    # Thousands may be asked for at once: everything about the others is counted beforehand.
+    # A request may name thousands of topics, so duplicates are counted once in advance.
     times = Counter((topic.name, topic.topic_id) for topic in asked)
     named_once = {
         name for (name, topic_id), count in times.items() if topic_id == ZERO_UUID and count == 1
@@ -299,7 +308,7 @@ def delete_topics(
             result.error_message = error.message
         else:
             if state_asked.name is None and topic.name in named_once:
-                continue  # Refused below its name, and so not deleted at all.
+                continue  # The entry that names this topic is rejected, so it is not deleted.
             result.name = topic.name
             result.topic_id = topic.topic_id
             if state_asked.name is not None and topic.topic_id in identified:
@@ -326,9 +335,11 @@ def _check_naming(wanted: DeleteTopicState, times: int) -> None:
 def _topic_to_delete(
     state: ControllerState, caller: Caller, result: DeletableTopicResult
 ) -> TopicImage:
-    """The topic that `result` names; that gets its name if the caller may know it.
+    """Look up the topic that `result` refers to, and check that the caller may delete it.
 
-    Who may not describe a name is not told whether it exists. Raises KafkaError 3, 29, 100.
+    The topic's name is stored in `result` if the caller may describe the topic. A caller without
+    that permission does not learn whether a name exists. Raises `UNKNOWN_TOPIC_OR_PARTITION`,
+    `UNKNOWN_TOPIC_ID` or `TOPIC_AUTHORIZATION_FAILED`.
     """
     may_delete_all = caller.may(Right.DELETE_IN_CLUSTER)
     if result.name is None:

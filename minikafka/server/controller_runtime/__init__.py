@@ -1,1 +1,1 @@
-"""The controller as a server (Kafka's ControllerServer), and the way to the active one."""
+"""Runs the controller as a server, and sends a node's requests to the active controller."""

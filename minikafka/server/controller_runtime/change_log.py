@@ -1,7 +1,7 @@
-"""The log's lines on what the active controller changes, and at whose wish (docs/logging.md).
+"""Logs each metadata change that the active controller makes, and who requested it.
 
-They are made of a decision's records, so no command can change something untold. Passwords, keys
-and sensitive values never appear.
+The log lines are derived from the records of a decision, so no command can make an unlogged change.
+Passwords, keys and sensitive values are never logged. See docs/logging.md.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.changes")
 
 Line = tuple[Any, ...]
-"""A template and its arguments."""
+"""A logging format string followed by its arguments."""
 
 PARTITIONS_NAMED: Final = 10
-"""Of one decision; the others are counted."""
+"""The number of partitions that are logged individually per decision. The rest are summarized."""
 _RESOURCES: Final = {
     TOPIC_RESOURCE: "topic",
     BROKER_RESOURCE: "broker",
@@ -48,7 +48,7 @@ _UNCLEAN: Final = 1
 
 
 def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]:
-    """A line for each change; `image` is the state before the records."""
+    """Return a log line for each change in `records`. `image` is the state before the changes."""
     if not records or not logger.isEnabledFor(logging.INFO):
         return []
     by_type: dict[int, list[Any]] = defaultdict(list)
@@ -63,13 +63,14 @@ def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]
 
 
 def log_changes(lines: Sequence[Line], cause: str) -> None:
-    """The records have been written; `cause` ends each line."""
+    """Log `lines` after their records have been written, appending `cause` to each line."""
     for template, *arguments in lines:
-        logger.info(template + "; %s", *arguments, cause)  # one kind for each template
+        # Each template counts as a separate kind of message for rate limiting.
+        logger.info(template + "; %s", *arguments, cause)
 
 
 def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
-    """Who has asked, and by which API."""
+    """Return the log text that names the sender and the API of a request."""
     api = type(request).__name__.removesuffix("Request")
     if caller is THIS_NODE:
         return f"by this node ({api})"
@@ -77,7 +78,7 @@ def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
 
 
 def periodic_cause(records: Sequence[Any]) -> str:
-    """Why the controller has decided this without being asked."""
+    """Return the log text that explains why a periodic task produced `records`."""
     for record in records:
         if record.api_key == types.BROKER_REGISTRATION_CHANGE:
             return f"broker {record.broker_id} has timed out (broker.session.timeout.ms)"
@@ -119,7 +120,7 @@ def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
 
 
 def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
-    """What may lose records or stops a partition is named first."""
+    """Yield log lines for partition changes, with the most serious changes first."""
     told = [each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)]
     told.sort(key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER))
     for record in told[:PARTITIONS_NAMED]:

@@ -1,8 +1,8 @@
-"""The connection of this node to the active controller in another process.
+"""This node's network connection to the active controller in another process.
 
-It is opened with the first request, kept while the same controller is active, and closed as soon as
-the quorum has another one, also while it is being opened: requests in flight then fail at once and
-can be sent to the new controller.
+The first request opens the connection. It is closed as soon as the quorum leader changes, even
+while it is still being opened. Requests in flight then fail immediately and can be resent to the
+new controller.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ R = TypeVar("R", bound=Message)
 
 
 class ControllerConnection:
-    """`call` raises ChannelError when no controller is active or it does not answer."""
+    """A connection to the active controller that is reopened on demand.
+
+    `call` raises `ChannelError` if no controller is active or the controller does not respond.
+    """
 
     def __init__(self, quorum: RaftManager, timeout_s: float) -> None:
         self._quorum = quorum
@@ -34,12 +37,12 @@ class ControllerConnection:
         quorum.on_leader_change(lambda leader_id, epoch: self._disconnect("another one leads"))
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
-        """The answer to `request`, sent in `version` or the highest below that both know."""
+        """Send `request` and return the response, in the highest common version up to `version`."""
         channel = await self._connected()
         return await channel.call(request, response, self._timeout_s, at_most=version)
 
     async def _connected(self) -> Channel:
-        async with self._connecting:  # concurrent requests share one connection
+        async with self._connecting:  # Concurrent requests share one connection.
             channel = self._channel
             if channel is not None and channel.closed is None:
                 return channel
@@ -53,7 +56,7 @@ class ControllerConnection:
             return self._channel
 
     def close(self) -> None:
-        """Fail what is in flight, and all that comes."""
+        """Close the connection, and fail all pending and future requests."""
         self._is_closed = True
         self._disconnect("this node stops")
 

@@ -1,16 +1,17 @@
 """Detects dead brokers by their closed connections, long before their sessions expire (ADR 10).
 
-Every controller, standby too, keeps a connection to each registered broker. When it breaks, it
-reconnects at once. If the listener then refuses two connections, 100 ms apart, and this controller
-had reached it before in the same incarnation, the process has ended: the kernel of that machine
-says so. The active controller fences such a broker without waiting for its session. That is always
-safe; a broker behind a broken network does not refuse connections, and keeps its session.
+Every controller, including standbys, keeps a connection to each registered broker and reconnects
+immediately if it breaks. A broker counts as dead if the controller has reached the same incarnation
+before and its listener now refuses two connections 100 ms apart. The refusal comes from the kernel
+of the broker's machine, so a broker behind a broken network does not count as dead. The active
+controller fences a dead broker without waiting for its session to expire, which is always safe.
 
-A standby remembers dead brokers, so that it can fence them when it is elected. A broker that can be
-reached again in the same incarnation was not dead, and is forgotten.
+A standby remembers dead brokers so that it can fence them if it is elected. It forgets a broker if
+the same incarnation becomes reachable again.
 
-A broker accepts no connections before it is unfenced. So every change of it in the metadata is a
-reason to reconnect at once: until it has been reached, only its session can show that it has ended.
+A broker accepts no connections until it is unfenced, so every metadata change for a broker triggers
+an immediate reconnect. Until a broker has been reached once, only the expiry of its session shows
+that it has died.
 """
 
 from __future__ import annotations
@@ -33,31 +34,31 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.controller")
 
 REFUSED_AGAIN_S = 0.1
-"""Between the two refusals: a living process may reopen its listener."""
+"""The delay before confirming a refused connection, because a live broker may reopen its listener.
+"""
 _REFUSALS_OF_DEAD = 2
 FIRST_RETRY_S = 0.01
 LAST_RETRY_S = 1.0
-"""Attempts to connect are ever further apart, up to this, until `retry_now`."""
+"""The maximum backoff between connection attempts. `retry_now` resets the backoff."""
 CONNECT_TIMEOUT_S = 5.0
 
 
 class _IdleConnection(asyncio.Protocol):
-    """A connection without requests; `closed` is done when it has ended."""
+    """A connection that carries no requests. The `closed` future completes when it is lost."""
 
     def __init__(self) -> None:
         self.closed = asyncio.get_running_loop().create_future()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Called by the loop."""
         if not self.closed.done():
             self.closed.set_result(None)
 
 
 class BrokerLiveness:
-    """Watches the brokers of the image on the listener that they use among themselves.
+    """Monitors the inter-broker listener of every registered broker.
 
-    `on_dead` is called when an incarnation has ended; `dead_brokers` keeps those that the metadata
-    still shows as registered: broker id to broker epoch.
+    `on_dead` is called when a broker process has exited. `dead_brokers` maps the id of each dead
+    broker that is still registered to its broker epoch.
     """
 
     def __init__(
@@ -76,12 +77,12 @@ class BrokerLiveness:
         self.dead_brokers: dict[int, int] = {}
 
     def begin(self, image: MetadataImage) -> None:
-        """Watch who is registered in the metadata that this node starts with."""
+        """Start monitoring the brokers that are registered in the initial metadata image."""
         for broker_id, broker in sorted(image.brokers.items()):
             self._follow(broker_id, broker)
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow one committed change of the metadata."""
+        """Update the set of monitored brokers after a committed metadata change."""
         for broker_id in sorted(delta.changed_brokers):
             self._follow(broker_id, image.brokers.get(broker_id))
 
@@ -114,7 +115,11 @@ class BrokerLiveness:
 
 
 class _Watch:
-    """One incarnation. Tells each time that it is `reached`, and when it has then `refused`."""
+    """Monitors one broker process.
+
+    It calls `reached` after each successful connection, and `refused` if the broker later refuses
+    connections.
+    """
 
     def __init__(
         self,
@@ -135,16 +140,16 @@ class _Watch:
         self._refusals = 0
 
     def retry_now(self) -> None:
-        """The broker may be reachable now: do not wait for the next attempt."""
+        """Reset the backoff and reconnect immediately, because the broker may be reachable now."""
         self._retry_s = FIRST_RETRY_S
         self._retry.set()
 
     async def run(self) -> None:
-        """Keep the connection, until the task is cancelled for another incarnation."""
+        """Keep a connection to the broker open until the task is cancelled."""
         while True:
             try:
                 transport, contact = await self._connect()
-            except OSError as error:  # a TimeoutError is one
+            except OSError as error:  # This includes TimeoutError.
                 await self._not_reached(is_refused=is_refusal(error))
                 continue
             try:
@@ -168,7 +173,7 @@ class _Watch:
         await self._pause()
 
     async def _until_closed(self, contact: _IdleConnection) -> None:
-        """Wait for the end of the connection, which the broker may also close as idle."""
+        """Wait until the connection closes, for example because the broker considers it idle."""
         loop = asyncio.get_running_loop()
         reached_at = loop.time()
         if not self._was_reached:
@@ -177,12 +182,12 @@ class _Watch:
         self._reached(self)
         await contact.closed
         if loop.time() - reached_at < LAST_RETRY_S:
-            await self._pause()  # not in a loop, if the broker closes every connection
+            await self._pause()  # Avoid a busy loop if the broker closes every connection.
         else:
             self._retry_s = FIRST_RETRY_S
 
     async def _pause(self) -> None:
-        """Wait until the next attempt is due, or `retry_now`."""
+        """Wait until the backoff has elapsed or `retry_now` is called."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._retry_s):
                 await self._retry.wait()

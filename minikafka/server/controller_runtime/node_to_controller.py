@@ -1,8 +1,8 @@
-"""Requests to the active controller, in this process or over the network.
+"""Sends requests to the active controller, either in this process or over the network.
 
-A request that meets no active controller, or whose connection breaks, is sent again until its own
-timeout: a change of controllers is a pause, not an error. So a request may be decided twice, and
-the second time meet the result of the first (TOPIC_ALREADY_EXISTS), as in Kafka.
+If no controller is active or the connection breaks, the request is retried until its timeout
+expires. A controller failover therefore causes a delay instead of an error. As in Kafka, a request
+may be executed twice, and the second attempt may fail with an error such as `TOPIC_ALREADY_EXISTS`.
 """
 
 from __future__ import annotations
@@ -30,15 +30,16 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.controller")
 
 RETRY_LIMIT_S = 60.0
-"""How long a request is retried that has no timeout of its own, or a longer one."""
+"""The maximum time for which a request is retried, even if its own timeout is longer."""
 _FIRST_BACKOFF_MS = 20
 _LAST_BACKOFF_MS = 500
 
 
 class NodeToControllerChannel:
-    """Kafka's NodeToControllerChannelManager and ForwardingManager in one.
+    """Routes requests to the active controller and retries them across failovers.
 
-    `own` is the controller in this process, if there is one.
+    It combines Kafka's NodeToControllerChannelManager and ForwardingManager. `own` is the
+    controller in this process, or None.
     """
 
     def __init__(
@@ -61,10 +62,12 @@ class NodeToControllerChannel:
     async def handle(
         self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
-        """The active controller's response. `caller`: the client who asks; None: this node.
+        """Send a request to the active controller and return the response.
 
-        KafkaError when it refuses the request as a whole, REQUEST_TIMED_OUT when no controller has
-        answered in time, NOT_CONTROLLER once this node stops.
+        `caller` is the client on whose behalf the request is sent, or None for this node's own
+        requests. Raises `KafkaError` if the controller rejects the whole request,
+        `REQUEST_TIMED_OUT` if no controller responds in time, and `NOT_CONTROLLER` if this node is
+        shutting down.
         """
         try:
             async with asyncio.timeout(_limit_s(request)):
@@ -73,14 +76,14 @@ class NodeToControllerChannel:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT) from None
 
     def close(self) -> None:
-        """Refuse what waits for a controller, and all that comes."""
+        """Fail all requests that are waiting for a controller, and all future requests."""
         self._is_closed = True
         if self._remote is not None:
             self._remote.close()
         self._leader_changed()
 
     def _leader_changed(self) -> None:
-        self._leader_change.set()  # wakes all that wait now, and none that begin to wait later
+        self._leader_change.set()  # This wakes only the tasks that are already waiting.
         self._leader_change.clear()
 
     async def _retry_until_answered(
@@ -118,6 +121,9 @@ class NodeToControllerChannel:
 
 
 def _limit_s(request: Message) -> float:
-    """The request's own time-out. One of no time at all is the controller's to judge."""
+    """Return how long to retry the request, in seconds.
+
+    A zero or negative timeout is left for the controller to handle.
+    """
     limit_ms = timeout_ms(request) or 0
     return min(limit_ms / 1000, RETRY_LIMIT_S) if limit_ms > 0 else RETRY_LIMIT_S

@@ -1,10 +1,10 @@
-"""Hosts the controller: decide, append, answer when committed (Kafka's QuorumController).
+"""Runs the controller on the Raft log, like Kafka's QuorumController.
 
-Commands are decided one after another on the event loop, each on what those before it appended. A
-response leaves when its records are committed and in this node's image. One without records waits
-for all that was appended before, for it may tell of that.
+Commands are decided one at a time on the event loop, and each sees the records of all earlier
+commands. A response is sent once its records are committed and applied to this node's image. A
+response without records waits for all earlier records, because it may reveal their effects.
 
-It is active from its election until it is deposed, and refuses every request at other times.
+The controller is active while this node is the Raft leader, and rejects all requests otherwise.
 """
 
 from __future__ import annotations
@@ -45,16 +45,17 @@ _LOG = logging.getLogger("minikafka.controller")
 
 ACTIVATE_TASK = "take over as active controller"
 MAX_WAIT_S = 0.5
-"""The longest wait between two looks at the periodic tasks: requests change when they are due."""
+"""The maximum time between checks for periodic tasks, because requests can change their schedule.
+"""
 _MIN_WAIT_S = 0.01
 RECORDS_PER_BATCH = 10_000
-"""A larger decision is split into several batches, unless it is atomic."""
+"""The maximum batch size in records. A larger decision is split unless it is atomic."""
 
 
 class QuorumController:
-    """Hosts the controller on the quorum's log; `handle` decides while it is the active one.
+    """Decides requests and appends their records while this node is the active controller.
 
-    What it cannot live with ends the task `ACTIVATE_TASK` of `scope`.
+    A fatal error during activation is raised from the task `ACTIVATE_TASK` in `scope`.
     """
 
     def __init__(
@@ -76,7 +77,8 @@ class QuorumController:
         self.mutations = Meters(CONTROLLER_MUTATION_RATE, TokenBucket, window)
         self._is_active = False
         self._activation_offset = -1
-        # Broker id -> broker epoch of processes that have ended, also while another node led.
+        # This maps the id of each dead broker to its epoch, including brokers that died while
+        # another controller was active.
         self.dead_brokers: Mapping[int, int] = {}
         self._periodic_tasks: asyncio.Task[None] | None = None
         controller.state.can_upgrade_kraft_version = lambda level: (
@@ -85,10 +87,10 @@ class QuorumController:
         quorum.on_elected(self._activate)
         quorum.on_deposed(self._deactivate)
 
-    # -- taking over and letting go ---------------------------------------------------------------
+    # -- activation and deactivation --------------------------------------------------------------
 
     def _activate(self, epoch: int) -> None:
-        """All of the log has been replayed; a new log gets its first records."""
+        """Become the active controller after the whole log is replayed, and bootstrap a new log."""
         try:
             bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
             self._append(
@@ -112,7 +114,7 @@ class QuorumController:
             self._periodic_tasks = None
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> None:
-        """The process of this epoch has ended: fence it now."""
+        """Fence a broker whose process has exited, if this controller is active."""
         if self._is_active:
             decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
             self._try_append(decision, f"the process of broker {broker_id} has ended")
@@ -136,13 +138,13 @@ class QuorumController:
                     break
 
     def _has_other_nodes(self) -> bool:
-        """Whether the quorum has other voters, or brokers that only follow it."""
+        """Return whether the cluster has other voters or other brokers."""
         own_id = self._quorum.node_id
         others = (broker_id for broker_id in self._controller.image.brokers if broker_id != own_id)
         return len(self._quorum.node.voters) > 1 or next(others, None) is not None
 
     def _try_append(self, decision: Decision[Any], cause: str) -> bool:
-        """Append what no request has asked for; False: it failed, and is decided anew later."""
+        """Append the records of a background decision. Return False if it must be retried later."""
         try:
             if decision.records:
                 self._append(decision, cause)
@@ -156,16 +158,18 @@ class QuorumController:
     async def handle(
         self, request: Message, version: int, client_id: str | None, caller: Caller | None = None
     ) -> Message:
-        """Decide `request`; the response, once what was decided is committed and applied here.
+        """Decide `request`, and return the response once its records are committed and applied.
 
-        It goes by the rights of `caller`; None is this node. KafkaError: the request is refused as
-        a whole, NOT_CONTROLLER (41) when this node does not lead, REQUEST_TIMED_OUT (7) when its
-        own time-out is over first (it may still happen).
+        The request is authorized as `caller`, where None means this node. Raises `KafkaError` if
+        the whole request is rejected, and `NOT_CONTROLLER` if this node is not the leader. Raises
+        `REQUEST_TIMED_OUT` if the request's timeout expires, in which case the change may still
+        take effect.
         """
         caller = caller or THIS_NODE
         is_new = self._is_active and self._quorum.image.offset < self._activation_offset
         if is_new and caller.acl_generation is not None:
-            # Rights go by the committed ACLs, and a new leader learns only now what is committed.
+            # Authorization uses the committed ACLs, and a new leader does not yet know which
+            # records are committed.
             await self._quorum.committed(self._quorum.log_end_offset - 1)
         if request.api_key in COMMANDS:
             require_rights(request, caller)
@@ -173,7 +177,7 @@ class QuorumController:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller())
         limit_ms = timeout_ms(request)
         if limit_ms is not None and limit_ms <= 0:
-            # As Kafka does: no time at all is over before the request is looked at.
+            # As in Kafka, a timeout of zero or less expires before the request is processed.
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT)
         if request.api_key not in COMMANDS:
             return await self._quorum.serve(request, version)
@@ -183,11 +187,12 @@ class QuorumController:
         decision = self._controller.decide(request, context)
         try:
             offset = self._append(decision, cause_of(request, client_id, caller))
-        except OSError as error:  # this node ends with its metadata log
+        except OSError as error:  # The node exits when its metadata log fails.
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller()) from error
         await self._committed(offset, limit_ms)
         if quota is not None:
-            charged: Any = decision.response  # every API that is charged has the field
+            # Every API that is subject to the quota has this field.
+            charged: Any = decision.response
             charged.throttle_time_ms = quota.throttle_time_ms(self._now_ms())
         return decision.response
 
@@ -208,7 +213,7 @@ class QuorumController:
         return f"The active controller appears to be node {leader_id}."
 
     def _append(self, decision: Decision[Any], cause: str) -> int:
-        """Append and log the decision's records; the offset whose commit releases the response."""
+        """Append and log a decision's records, and return the offset the response waits for."""
         lines = describe_changes(self._controller.image, decision.records)
         offset = self._write(decision)
         log_changes(lines, cause)

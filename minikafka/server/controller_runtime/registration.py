@@ -1,4 +1,4 @@
-"""Registers this controller with the active one: its listeners and features (KIP-919)."""
+"""Registers this controller's listeners and features with the active controller (KIP-919)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _TRY_AGAIN = (
     ErrorCode.KAFKA_STORAGE_ERROR,
     ErrorCode.UNSUPPORTED_VERSION,
 )
-"""The active controller's disk may get room, and the cluster's metadata may be upgraded."""
+"""Errors that can resolve later, when disk space is freed or the metadata.version is upgraded."""
 
 
 async def register_controller(
@@ -62,7 +62,7 @@ async def register_controller(
             return
         except KafkaError as error:
             if error.code is ErrorCode.NOT_CONTROLLER:
-                return  # what the channel says once it is closed
+                return  # The channel returns this error once it is closed.
             if error.code not in _TRY_AGAIN:
                 raise
             _LOG.info("this controller is not registered yet: %s", error)

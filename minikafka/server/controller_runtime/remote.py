@@ -1,7 +1,7 @@
-"""The active controller in another process: this node's own requests, and forwarded ones.
+"""Sends requests to an active controller that runs in another process.
 
-A client's request is forwarded as it is in an Envelope (KIP-590), with the client's principal and
-address; this node's own requests are sent directly.
+This node's own requests are sent directly. A client's request is forwarded unchanged in an Envelope
+request (KIP-590), together with the client's principal and address.
 """
 
 from __future__ import annotations
@@ -34,14 +34,18 @@ _LOG = logging.getLogger("minikafka.controller")
 _LIFECYCLE: Final = frozenset(
     {ApiKey.BROKER_REGISTRATION, ApiKey.BROKER_HEARTBEAT, ApiKey.CONTROLLER_REGISTRATION}
 )
-"""They have a connection of their own: a heartbeat must not wait behind a client's request."""
+"""The APIs that use a separate connection, so that heartbeats never wait behind client requests."""
 _PRINCIPAL_VERSION: Final = b"\0\0"
 _MAPPED_IPV4: Final = "::ffff:"
 _CORRELATION_IDS: Final = 1 << 31
 
 
 class RemoteController:
-    """ChannelError when it cannot be reached, KafkaError when it refuses a request as a whole."""
+    """A client for the active controller in another process.
+
+    Its methods raise `ChannelError` if the controller is unreachable, and `KafkaError` if the
+    controller rejects the whole request.
+    """
 
     def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
         timeout_s = settings.controller_socket_timeout_ms / 1000
@@ -50,12 +54,12 @@ class RemoteController:
         self._correlation_id = 0
 
     def close(self) -> None:
-        """Close both connections for good."""
+        """Close both connections permanently."""
         self._lifecycle.close()
         self._others.close()
 
     async def send(self, request: Message, version: int) -> Message:
-        """The response to a request of this node's own, in `version` or the highest below it."""
+        """Send one of this node's own requests, in the highest common version up to `version`."""
         key = ApiKey(request.api_key)
         channel = self._lifecycle if key in _LIFECYCLE else self._others
         response: Any = await channel.call(request, response_class(key), version)
@@ -66,12 +70,13 @@ class RemoteController:
             topic.error_code == ErrorCode.NOT_CONTROLLER for topic in response.topics
         ):
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
-        return response  # type: ignore[no-any-return]  # its class is only known by its key
+        # The response class is looked up at run time.
+        return response  # type: ignore[no-any-return]
 
     async def forward(
         self, request: Message, version: int, client_id: str | None, caller: Caller
     ) -> Message:
-        """The response to a client's request, errors included."""
+        """Forward a client's request and return the response, which may contain error codes."""
         key = ApiKey(request.api_key)
         self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         header = RequestHeader(
@@ -89,7 +94,7 @@ class RemoteController:
         )
         answer = await self._others.call(envelope, EnvelopeResponse, 0)
         if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            # No right of the client's would help.
+            # This node lacks the permission, so the client should not get an authorization error.
             _LOG.error("%s was not forwarded: this node lacks CLUSTER_ACTION", key.name)
             raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
         if answer.error_code:
@@ -101,7 +106,7 @@ class RemoteController:
 
 
 def _packed(host: str) -> bytes:
-    """The bytes of an address; a scope (`fe80::1%eth0`) means nothing to others."""
+    """Return an IP address in binary form, without any IPv6 scope such as `%eth0`."""
     plain = host.partition("%")[0].removeprefix(_MAPPED_IPV4)
     family = socket.AF_INET6 if ":" in plain else socket.AF_INET
     return socket.inet_pton(family, plain)

@@ -1,4 +1,4 @@
-"""The controller of a node: its listeners, what decides, and the watch over the brokers."""
+"""Assembles a node's controller role from its listeners, state machine and broker monitoring."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class ControllerServer:
-    """Answers before there is a leader, and also on a node that is no broker."""
+    """Serves the controller listeners, even before a leader is elected or without a broker role."""
 
     def __init__(
         self,
@@ -61,8 +61,9 @@ class ControllerServer:
     async def start(
         self, services: ControllerServices, channel: NodeToControllerChannel, random: Random
     ) -> None:
-        """Take the ports, take part in the quorum, then let others in; registration follows when
-        there is a leader.
+        """Bind the ports, join the quorum and start accepting connections.
+
+        The controller registers itself in the background once there is a leader.
         """
         await self.listeners.take_ports(self._settings.controller_listeners())
         endpoints = self.listeners.of_controller()
@@ -76,10 +77,10 @@ class ControllerServer:
 
 
 async def wait_for_leader(quorum: RaftManager) -> None:
-    """Wait until this node is in its quorum, so that one which must leave it has never "started".
+    """Wait briefly for a quorum leader, so that a node that the quorum rejects fails at startup.
 
-    Without a majority a controller starts all the same, as in Kafka: whoever starts voters one
-    after another waits for each.
+    As in Kafka, a controller still starts if no majority is available, because operators often
+    start the voters one at a time and wait for each.
     """
     is_known = asyncio.Event()
     quorum.on_leader_change(lambda leader_id, epoch: is_known.set() if leader_id >= 0 else None)

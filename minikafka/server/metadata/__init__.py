@@ -1,6 +1,6 @@
-"""The cluster's metadata: topics, partitions, brokers, configs, features, … No I/O.
+"""The in-memory cluster metadata, such as topics, brokers and configs. This package does no I/O.
 
-`image.py` has the state, `replay.py` what each record changes in it, `delta.py` what a number of
-records have changed. `loader.py` replays batches and metadata transactions, `snapshot.py` writes an
-image as records, `features.py` has the features and their levels.
+`image.py` holds the state, `replay.py` applies each record type to it, and `delta.py` tracks what
+has changed. `loader.py` replays batches and metadata transactions, `snapshot.py` converts an image
+to records, and `features.py` defines the features and their levels.
 """

@@ -1,4 +1,4 @@
-"""The ACLs of the metadata image, by id and by what they apply to."""
+"""The ACLs of the metadata image, indexed by id and by resource pattern."""
 
 from __future__ import annotations
 
@@ -20,9 +20,10 @@ AclsByPrincipal = dict[str, "list[AccessControlEntryRecord]"]
 
 
 class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
-    """Id -> ACL, in the order of their creation.
+    """A mapping from ACL id to ACL, in creation order.
 
-    `generation` is another object after every change: what was decided under it holds until then.
+    `generation` is replaced by a new object on every change, which invalidates cached authorization
+    results.
     """
 
     __slots__ = ("_by_id", "_by_pattern", "_prefix_lengths", "generation")
@@ -46,7 +47,6 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
         return f"AclImage({list(self._by_id.values())})"
 
     def copy(self) -> AclImage:
-        """An equal one that can be changed independently."""
         made = AclImage()
         for acl in self._by_id.values():
             made.add(acl)
@@ -74,11 +74,11 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
         self.generation = object()
 
     def of_pattern(self, resource_type: int, pattern_type: int, name: str) -> AclsByPrincipal:
-        """The ACLs that were written with exactly this resource pattern."""
+        """Return the ACLs that have exactly this resource pattern, grouped by principal."""
         return self._by_pattern.get((resource_type, pattern_type, name), {})
 
     def applying_to(self, resource_type: int, name: str) -> list[AclsByPrincipal]:
-        """The ACLs of each pattern that covers a resource: its name, `*`, and its prefixes."""
+        """Return the ACLs of each pattern that matches a resource: its name, `*`, or a prefix."""
         literals = [(PatternType.LITERAL, each) for each in dict.fromkeys((name, WILDCARD))]
         lengths = (length for length in self._prefix_lengths if length <= len(name))
         prefixes = [(PatternType.PREFIXED, name[:length]) for length in lengths]

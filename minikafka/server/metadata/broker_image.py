@@ -1,4 +1,4 @@
-"""Registered brokers and controllers of a metadata image."""
+"""The broker and controller registrations in a metadata image."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class Endpoint(NamedTuple):
-    """An address of a listener; `security_protocol` is 0 for PLAINTEXT."""
+    """The address of a listener. `security_protocol` is the protocol's id, with 0 for PLAINTEXT."""
 
     name: str
     host: str
@@ -20,8 +20,9 @@ class Endpoint(NamedTuple):
 class BrokerImage:
     """A registered broker. `epoch` is the offset of its RegisterBroker record.
 
-    `features` maps name to (lowest, highest) supported level. A fenced broker leads no partition,
-    and clients do not see it. `cordoned_log_dirs` is None if the broker has not sent it (KIP-1066).
+    `features` maps each feature name to its lowest and highest supported level. A fenced broker
+    leads no partitions and is hidden from clients. `cordoned_log_dirs` is None if the broker has
+    not reported any (KIP-1066).
     """
 
     __slots__ = (
@@ -65,12 +66,12 @@ class BrokerImage:
         return f"BrokerImage({self.broker_id} epoch {self.epoch} fenced {self.fenced})"
 
     def copy(self) -> BrokerImage:
-        """A record that changes a registration replaces its lists, so they can be shared."""
+        """Return a shallow copy. The lists can be shared because records always replace them."""
         return BrokerImage(**{name: getattr(self, name) for name in self.__slots__})
 
     @property
     def is_active(self) -> bool:
-        """Whether it may lead partitions and join an ISR."""
+        """Whether the broker may lead partitions and join an ISR."""
         return not self.fenced and not self.in_controlled_shutdown
 
     def endpoint(self, listener_name: str) -> Endpoint | None:

@@ -1,7 +1,7 @@
-"""What follows from the record of a delegation token (KIP-48).
+"""Computes the HMAC and the expiry of a delegation token from its record (KIP-48).
 
-Its secret, the HMAC, is not in the metadata: each node derives it from the token's id and
-`delegation.token.secret.key`.
+The HMAC is the token's secret and is not stored in the metadata. Each node derives it from the
+token id and `delegation.token.secret.key`.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 
 
 def token_hmac(secret_key: str, token_id: str) -> bytes:
-    """The token's secret; in base64 it is the password of a login."""
+    """Return the token's HMAC. Clients use its base64 encoding as their SCRAM password."""
     return hmac.digest(secret_key.encode(), token_id.encode(), "sha512")
 
 
 def is_expired(token: DelegationTokenRecord, wall_ms: int) -> bool:
-    """Whether it can neither log in nor be renewed any more."""
+    """Return whether the token has expired, after which it cannot be used or renewed."""
     return min(token.expiration_timestamp, token.max_timestamp) < wall_ms

@@ -1,4 +1,4 @@
-"""What a number of records have changed in an image, so that a broker looks at nothing else."""
+"""Tracks which parts of a metadata image have changed, so that a broker processes only those."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ if TYPE_CHECKING:
 
 
 class MetadataDelta:
-    """Collected while records are replayed, and read together with the image that results.
+    """The changes that a series of replayed records made to a metadata image.
 
-    A topic that was created and deleted since is in neither set. One that was deleted and created
-    again is in both, with its old image in `deleted_topics`. `changed_partitions` has partitions
-    that exist now, those of new topics included.
+    A topic that was created and then deleted does not appear at all. A topic that was deleted and
+    then recreated appears in both `created_topics` and `deleted_topics`, where it has its old
+    image. `changed_partitions` contains only partitions that still exist, including those of new
+    topics.
     """
 
     __slots__ = (
@@ -39,14 +40,14 @@ class MetadataDelta:
         self.changed_brokers: set[int] = set()
         self.features_changed = False
         self.security_changed = False
-        """ACLs, SCRAM credentials, delegation tokens or client quotas."""
+        """Whether any ACLs, SCRAM credentials, delegation tokens or client quotas have changed."""
 
     def __bool__(self) -> bool:
-        """Whether anything has changed; no-op records change nothing."""
+        """Return whether anything has changed. No-op records do not count."""
         return any(getattr(self, name) for name in self.__slots__)
 
     def track(self, image: MetadataImage, record: Any) -> None:
-        """Add what `record` changes; to be called before it is replayed into `image`."""
+        """Add the changes of `record` to the delta. Call this before replaying it into `image`."""
         kind = record.api_key
         if kind == types.PARTITION or kind == types.PARTITION_CHANGE:
             name = image.topics_by_id[record.topic_id].name

@@ -1,6 +1,6 @@
-"""The delta between two images, for a running node whose image is replaced by a snapshot.
+"""Computes a delta by comparing two metadata images.
 
-Without records to track, the images are compared.
+A running node needs this when a snapshot replaces its image, because there are no records to track.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _SECURITY = ("acls", "scram_credentials", "delegation_tokens", "client_quotas")
 
 
 def difference(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
-    """What has changed from image `before` to image `after`."""
+    """Return the changes between the images `before` and `after`."""
     delta = MetadataDelta()
     _topics(before, after, delta)
     delta.changed_configs = _changed(before.configs, after.configs)
@@ -57,4 +57,5 @@ def _keys(before: Mapping[Any, Any], after: Mapping[Any, Any]) -> list[Any]:
 
 
 def _fields(value: object) -> list[Any]:
-    return [getattr(value, name) for name in value.__slots__]  # type: ignore[attr-defined]  # slots
+    # The images use `__slots__`.
+    return [getattr(value, name) for name in value.__slots__]  # type: ignore[attr-defined]

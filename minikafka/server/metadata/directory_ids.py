@@ -1,4 +1,4 @@
-"""Ids of log directories in the metadata (KIP-858). Those below 100 have a meaning of their own."""
+"""Log directory ids in the metadata (KIP-858). Ids below 100 are reserved for special values."""
 
 from __future__ import annotations
 
@@ -6,23 +6,25 @@ from collections.abc import Collection
 from uuid import UUID
 
 UNASSIGNED = UUID(int=0)
-"""The broker has not said yet where it put the replica."""
+"""The broker has not yet reported which directory holds the replica."""
 LOST = UUID(int=1)
-"""The broker has no log of the replica, in none of its directories."""
+"""None of the broker's directories contains a log for the replica."""
 MIGRATING = UUID(int=2)
-"""From a time when the metadata had no directories."""
+"""The replica was created before the metadata recorded directories."""
 
 RESERVED_COUNT = 100
 
 
 def names_a_directory(directory: UUID | None) -> bool:
-    """Whether this is the id of a directory, and nothing that has a meaning of its own."""
+    """Return whether `directory` identifies a real directory rather than a reserved value."""
     return directory is not None and directory.int >= RESERVED_COUNT
 
 
 def is_online_directory(directory: UUID, online: Collection[UUID]) -> bool:
-    """Whether a replica in it may be served, `online` being those of its broker, if known. One that
-    is not known yet counts as online.
+    """Return whether a replica in `directory` can be served.
+
+    `online` lists the broker's online directories and is empty if they are unknown. A replica whose
+    directory is not known yet counts as online.
     """
     if directory in (UNASSIGNED, MIGRATING):
         return True

@@ -1,7 +1,8 @@
-"""Features and their levels (KIP-584).
+"""Defines the cluster's features and their levels (KIP-584).
 
-The *finalized* level of a feature is cluster state, in `MetadataImage.features`. `SUPPORTED` has
-the levels at which this node can take part in a cluster, as in BrokerRegistration and ApiVersions.
+The finalized level of each feature is cluster state, stored in `MetadataImage.features`.
+`SUPPORTED` lists the level ranges that this node supports and advertises in BrokerRegistration and
+ApiVersions.
 """
 
 from __future__ import annotations
@@ -42,19 +43,19 @@ BOOTSTRAP_LEVELS: Final[tuple[tuple[str, int], ...]] = tuple(
         TRANSACTION_VERSION,
     )
 )
-"""(name, level) that formatting finalizes, in the order of Kafka's format tool.
+"""The (name, level) pairs that formatting finalizes, in the order of Kafka's format tool.
 
-kraft.version is not one of them: it is in a control record.
+kraft.version is not included, because it is stored in a control record.
 """
 
 
 def levels_to_raise(finalized: Mapping[str, int]) -> dict[str, int]:
-    """What a new cluster begins with, where this one, of an older version, is still below."""
+    """Return the default levels of a new cluster where they exceed the `finalized` levels."""
     return {name: level for name, level in BOOTSTRAP_LEVELS if finalized.get(name, 0) < level}
 
 
 def require_feature(finalized: Mapping[str, int], name: str) -> None:
-    """Raises KafkaError 35, with the command that helps, while the cluster has it at level 0."""
+    """Raise `UNSUPPORTED_VERSION` if a feature is disabled. The message says how to enable it."""
     if not finalized.get(name):
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,
@@ -64,7 +65,7 @@ def require_feature(finalized: Mapping[str, int], name: str) -> None:
 
 
 def unsupported_features(finalized: dict[str, int]) -> list[tuple[str, int]]:
-    """The finalized levels with which this node cannot take part, and must not start."""
+    """Return the finalized feature levels that this node does not support."""
     return [
         (name, level)
         for name, level in finalized.items()

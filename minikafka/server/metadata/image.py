@@ -1,11 +1,11 @@
-"""The metadata image: the state of the cluster after replaying `__cluster_metadata`.
+"""The metadata image, which is the cluster state after replaying `__cluster_metadata`.
 
-A process with a controller has two of them. The active controller's own has every *appended*
-record, because a decision must take former ones into account; the broker's has the *committed*
-ones, and is what clients see.
+A process with the controller role has two images. The controller's image includes every appended
+record, because each decision must take earlier decisions into account. The broker's image includes
+only committed records, and is what clients see.
 
-A `PartitionImage` is immutable: a record replaces it, so an old one can be compared with the new.
-All else in an image is changed in place.
+A `PartitionImage` is immutable and is replaced on each change, so the old state can be compared
+with the new state. Everything else in an image is modified in place.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ CLIENT_METRICS_RESOURCE = 16
 GROUP_RESOURCE = 32
 
 ConfigResource = tuple[int, str]
-"""(resource type, name); a broker resource named "" is the default of all brokers."""
+"""A (resource type, name) pair. The broker resource named "" holds the cluster-wide defaults."""
 
 QuotaEntity = tuple[tuple[str, str | None], ...]
-"""((entity type, name or None for the default), …) sorted by entity type."""
+"""A tuple of (entity type, name) pairs, sorted by type. A name of None means the default entity."""
 
 
 class MetadataImage:
-    """The state after the record at `offset`, which the leader of `epoch` appended at `wall_ms`.
+    """The cluster state after the record at `offset`, appended in `epoch` at time `wall_ms`.
 
-    Only `MetadataLoader` changes it. `features` has finalized levels, kraft.version included; a
-    feature at level 0 is absent.
+    Only `MetadataLoader` modifies the image. `features` holds the finalized levels, including
+    kraft.version, and omits features at level 0.
     """
 
     __slots__ = (
@@ -84,7 +84,7 @@ class MetadataImage:
         self.wall_ms = -1
 
     def copy(self) -> MetadataImage:
-        """An equal image that can be changed independently."""
+        """Return a copy of the image that can be modified independently."""
         made = MetadataImage()
         for name in self.__slots__:
             value = getattr(self, name)
@@ -98,12 +98,12 @@ class MetadataImage:
         return made
 
     def replace_with(self, other: MetadataImage) -> None:
-        """Take over the state of `other`, which must not be used afterwards."""
+        """Replace this image's state with that of `other`, which must not be used afterwards."""
         for name in self.__slots__:
             setattr(self, name, getattr(other, name))
 
     def config(self, resource_type: int, name: str) -> Mapping[str, str]:
-        """The dynamic configs of this resource."""
+        """Return the dynamic configs of a resource."""
         return self.configs.get((resource_type, name), {})
 
     def topic_configs(self, topic: str) -> Mapping[str, str]:
@@ -113,12 +113,12 @@ class MetadataImage:
         return self.configs.get((GROUP_RESOURCE, group_id), {})
 
     def broker_configs(self, broker_id: int) -> Mapping[str, str]:
-        """The dynamic configs of one broker, without the cluster-wide defaults."""
+        """Return the dynamic configs of one broker, without the cluster-wide defaults."""
         return self.configs.get((BROKER_RESOURCE, str(broker_id)), {})
 
     @property
     def cluster_configs(self) -> Mapping[str, str]:
-        """The cluster-wide defaults of all brokers."""
+        """The dynamic configs that apply to all brokers by default."""
         return self.configs.get((BROKER_RESOURCE, ""), {})
 
     def partition(self, topic: str, partition: int) -> PartitionImage | None:
@@ -126,7 +126,7 @@ class MetadataImage:
         return None if found is None else found.partitions.get(partition)
 
     def partitions(self) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-        """(topic, partition index, partition) of every partition."""
+        """Yield (topic, partition index, partition) for every partition in the cluster."""
         for topic in self.topics.values():
             for index, partition in topic.partitions.items():
                 yield topic, index, partition

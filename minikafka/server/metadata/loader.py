@@ -1,8 +1,8 @@
 """Replays batches of the metadata log into an image, and handles metadata transactions (KIP-868).
 
-Records between BeginTransaction and EndTransaction are replayed together when the latter comes, and
-not at all when it is AbortTransaction. Kafka writes its bootstrap records in a transaction, and
-changes that are too large for one batch.
+The records of a transaction are buffered and applied together at EndTransaction, or discarded at
+AbortTransaction. Kafka uses transactions for its bootstrap records and for changes that are too
+large for one batch.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ if TYPE_CHECKING:
 
 
 class MetadataLoader:
-    """Owns the changes of `image`. `transaction_offset` is that of the open transaction's first
-    record, -1 without one.
+    """Applies records to `image`.
+
+    `transaction_offset` is the first offset of the open metadata transaction, or -1 if none is
+    open.
     """
 
     def __init__(self, image: MetadataImage) -> None:
@@ -32,7 +34,7 @@ class MetadataLoader:
         self._transaction: list[MetadataRecord] = []
 
     def copy(self) -> MetadataLoader:
-        """An independent loader with the same image and open transaction."""
+        """Return an independent loader with copies of the image and of the open transaction."""
         made = MetadataLoader(self.image.copy())
         made.transaction_offset = self.transaction_offset
         made._transaction = self._transaction.copy()
@@ -47,9 +49,10 @@ class MetadataLoader:
         wall_ms: int,
         delta: MetadataDelta | None = None,
     ) -> None:
-        """Replay one batch; `last_offset` and `wall_ms` are those of its last record.
+        """Replay one batch, whose last record has the offset `last_offset` and the time `wall_ms`.
 
-        `delta`, if given, tracks the changes. The image's offset moves in a transaction, too.
+        If `delta` is given, the changes are added to it. The image's offset also advances inside a
+        transaction.
         """
         assert last_offset > self.image.offset, "every record is replayed once, in order"
         offset = self.image.offset
@@ -79,7 +82,9 @@ class MetadataLoader:
     def skip_control_batch(
         self, *, last_offset: int, epoch: int, wall_ms: int, kraft_version: int | None = None
     ) -> None:
-        """Advance behind control records, one of which may have changed `kraft_version`."""
+        """Advance the image past a control batch, and apply `kraft_version` if the batch changed
+        it.
+        """
         image = self.image
         if kraft_version:
             image.features[KRAFT_VERSION] = kraft_version

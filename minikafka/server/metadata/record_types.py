@@ -1,4 +1,4 @@
-"""The record types of the metadata log by their number (`apiKey` of the schemas, Kafka 4.3)."""
+"""The numeric record types of the metadata log, which are the `apiKey`s of Kafka 4.3's schemas."""
 
 from __future__ import annotations
 
@@ -35,9 +35,10 @@ REGISTER_CONTROLLER = 27
 CLEAR_ELR = 28
 
 LEADER_UNCHANGED = -2
-"""PartitionChangeRecord.Leader when the leader stays; any other value starts a new epoch."""
+"""The value of PartitionChangeRecord.Leader that keeps the leader. Other values start a new epoch.
+"""
 
 RECOVERY_STATE_UNCHANGED = -1
 
 MetadataRecord: TypeAlias = "Message"
-"""A record of the metadata log; `api_key` is its type."""
+"""A record of the metadata log. Its `api_key` is the record type."""

@@ -1,5 +1,6 @@
-"""The version in which a record is written, which depends on the finalized metadata.version: the
-other nodes of the cluster must be able to read it.
+"""Chooses the schema version in which a metadata record is written.
+
+The version depends on the finalized metadata.version, so that all nodes can read the record.
 """
 
 from __future__ import annotations
@@ -14,22 +15,22 @@ if TYPE_CHECKING:
     )
     from minikafka.protocol.types import Message
 
-# Levels of metadata.version at which something in the records changed.
+# These are the metadata.version levels at which the record formats changed.
 FEATURE_3_4_IV0: Final = 8
 FEATURE_3_6_IV1: Final = 13
-"""Metadata transactions (KIP-868)."""
+"""The first level that supports metadata transactions (KIP-868)."""
 FEATURE_3_7_IV0: Final = 15
-"""RegisterControllerRecord (KIP-919)."""
+"""The first level that supports RegisterControllerRecord (KIP-919)."""
 FEATURE_3_7_IV2: Final = 17
-"""Directories of replicas (KIP-858)."""
+"""The first level that records the log directory of each replica (KIP-858)."""
 FEATURE_4_0_IV1: Final = 23
-"""Eligible leader replicas (KIP-966)."""
+"""The first level that supports eligible leader replicas (KIP-966)."""
 FEATURE_4_3_IV0: Final = 30
-"""Cordoned log directories (KIP-1066)."""
+"""The first level that supports cordoned log directories (KIP-1066)."""
 
 _VERSIONS: Final[dict[int, tuple[tuple[int, int], ...]]] = {
-    # record type: (since metadata.version, record version), newest first; others have version 0
-    # only
+    # Each record type maps to (minimum metadata.version, record version) pairs, newest first. Types
+    # that are not listed have only version 0.
     types.REGISTER_BROKER: (
         (FEATURE_4_3_IV0, 4),
         (FEATURE_3_7_IV2, 3),
@@ -42,7 +43,7 @@ _VERSIONS: Final[dict[int, tuple[tuple[int, int], ...]]] = {
 
 
 def record_version(record: Message, metadata_version: int) -> int:
-    """The version in which `record` is written at this finalized metadata.version."""
+    """Return the version in which to write `record` at the given finalized metadata.version."""
     if record.api_key == types.BROKER_REGISTRATION_CHANGE:
         return _change_version(cast("BrokerRegistrationChangeRecord", record))
     for since, version in _VERSIONS.get(record.api_key, ()):
@@ -52,12 +53,15 @@ def record_version(record: Message, metadata_version: int) -> int:
 
 
 def _change_version(change: BrokerRegistrationChangeRecord) -> int:
-    """The first version that has the fields, whatever the metadata.version (as in Kafka)."""
+    """Return the lowest record version that has the fields that `change` sets.
+
+    As in Kafka, the result does not depend on the metadata.version.
+    """
     if change.cordoned_log_dirs is not None:
         return 3
     return 2 if change.log_dirs else int(change.in_controlled_shutdown != 0)
 
 
 def has_directories(metadata_version: int) -> bool:
-    """Whether records say in which log directory a replica is (KIP-858)."""
+    """Return whether this metadata.version records the log directory of each replica (KIP-858)."""
     return metadata_version >= FEATURE_3_7_IV2

@@ -1,10 +1,11 @@
-"""Applies a record of the metadata log to an image: one function for each record type.
+"""Applies metadata log records to an image, with one function for each record type.
 
-Replay checks nothing, as the controller has done so before it wrote the record. What is impossible
-(a partition of an unknown topic) fails an `assert` or a look-up: then the log is damaged.
+Replay does no validation, because the controller validated each record before writing it. An
+impossible record, such as a partition of an unknown topic, means that the log is corrupt, and fails
+an assertion or a lookup.
 
-Record classes are imported for their types only, since each costs start-up time. A record is
-recognized by its `api_key`.
+To save startup time, the record classes are imported only for type checking. Records are dispatched
+by their `api_key`.
 """
 
 from __future__ import annotations
@@ -101,7 +102,8 @@ def _topic(image: MetadataImage, record: topic_record.TopicRecord) -> None:
 
 def _partition(image: MetadataImage, record: partition_record.PartitionRecord) -> None:
     partitions = image.topics_by_id[record.topic_id].partitions
-    # By position, which takes half the time: thousands come in one turn of the loop.
+    # Positional arguments are twice as fast, which matters because one event loop iteration can
+    # replay thousands of partitions.
     partition = PartitionImage(
         record.replicas,
         record.isr,
@@ -115,7 +117,8 @@ def _partition(image: MetadataImage, record: partition_record.PartitionRecord) -
         record.last_known_elr or [],
         record.leader_recovery_state,
     )
-    # On one broker all are equal: as one object they cost no memory, and compare at once.
+    # On a single broker, all partitions are equal. Sharing one object saves memory and makes
+    # comparisons fast.
     before = partitions.get(record.partition_id - 1, partition)
     partitions[record.partition_id] = before if before == partition else partition
 
@@ -135,7 +138,10 @@ def _config(image: MetadataImage, record: config_record.ConfigRecord) -> None:
 def merge_partition_change(
     partition: PartitionImage, record: partition_change_record.PartitionChangeRecord
 ) -> PartitionImage:
-    """`partition` after this change. Absent fields stay; a leader starts a new leader epoch."""
+    """Return `partition` with a change record applied.
+
+    Fields that the record omits keep their values. Setting the leader starts a new leader epoch.
+    """
     leader_moves = record.leader != types.LEADER_UNCHANGED
     recovery_state = record.leader_recovery_state
     return PartitionImage(
@@ -196,7 +202,7 @@ def _unfence_broker(
 def _remove_topic(image: MetadataImage, record: remove_topic_record.RemoveTopicRecord) -> None:
     from_id = image.topics_by_id.pop(record.topic_id)
     del image.topics[from_id.name]
-    # No record of their own deletes the configs of the topic.
+    # Removing a topic implicitly removes its configs.
     image.configs.pop((TOPIC_RESOURCE, from_id.name), None)
 
 
@@ -262,7 +268,7 @@ def _remove_access_control_entry(
 
 
 def _nothing(image: MetadataImage, record: MetadataRecord) -> None:
-    """NoOp only makes the log longer; Kafka 4 has no ZooKeeper migration."""
+    """Ignore a NoOp record or a ZooKeeper migration record, which Kafka 4 no longer uses."""
 
 
 def _remove_user_scram_credential(
@@ -295,7 +301,7 @@ def _register_controller(
 
 
 def without_elr(partition: PartitionImage) -> PartitionImage:
-    """`partition` without eligible leader replicas, which counts as a change of it."""
+    """Return `partition` with no eligible leader replicas and an incremented partition epoch."""
     return partition._replace(
         elr=[], last_known_elr=[], partition_epoch=partition.partition_epoch + 1
     )
@@ -341,5 +347,5 @@ _REPLAY_BY_TYPE: dict[int, Replay] = {
 
 
 def replay_record(image: MetadataImage, record: MetadataRecord) -> None:
-    """Apply one record. KeyError for a type that Kafka 4.3 does not write."""
+    """Apply one record to `image`. Raises `KeyError` for a type that Kafka 4.3 does not write."""
     _REPLAY_BY_TYPE[record.api_key](image, record)

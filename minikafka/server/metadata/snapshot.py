@@ -1,7 +1,7 @@
-"""The records of a metadata snapshot: as few as possible, in the order of Kafka's `.checkpoint`
-files.
+"""Converts a metadata image to the minimal list of records for a snapshot.
 
-Features come first, because the metadata.version says how to read the rest.
+The order matches Kafka's `.checkpoint` files. Features come first, because the metadata.version
+determines how the other records are read.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def snapshot_records(image: MetadataImage) -> Iterator[MetadataRecord]:
-    """Replayed into an empty image, these records result in an equal one."""
+    """Yield the records that reproduce `image` when they are replayed into an empty image."""
     yield from _features(image)
     yield from _brokers(image)
     yield from _controllers(image)
@@ -52,7 +52,7 @@ def snapshot_records(image: MetadataImage) -> Iterator[MetadataRecord]:
 def _features(image: MetadataImage) -> Iterator[MetadataRecord]:
     names = sorted(image.features, key=lambda name: (name != METADATA_VERSION, name))
     for name in names:
-        if name != KRAFT_VERSION:  # is in a control record
+        if name != KRAFT_VERSION:  # kraft.version is stored in a control record.
             yield FeatureLevelRecord(name=name, feature_level=image.features[name])
 
 
@@ -104,7 +104,7 @@ def _topics(image: MetadataImage) -> Iterator[MetadataRecord]:
 def partition_record(
     topic_id: UUID, index: int, partition: PartitionImage, directories: bool
 ) -> PartitionRecord:
-    """The record that creates this partition, with its log directories if `directories`."""
+    """Return the record that creates a partition, including its log directories if requested."""
     return PartitionRecord(
         partition_id=index,
         topic_id=topic_id,
@@ -117,7 +117,7 @@ def partition_record(
         leader_epoch=partition.leader_epoch,
         partition_epoch=partition.partition_epoch,
         directories=partition.directories if directories else [],
-        # Null means the same as empty, and is what Kafka writes.
+        # Kafka writes null instead of an empty list.
         eligible_leader_replicas=partition.elr or None,
         last_known_elr=partition.last_known_elr or None,
     )

@@ -1,4 +1,4 @@
-"""Topics and partitions of a metadata image."""
+"""The topics and partitions in a metadata image."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ NO_LEADER = -1
 
 
 class PartitionImage(NamedTuple):
-    """A PartitionRecord with all later changes.
+    """The current state of a partition: its PartitionRecord with all later changes applied.
 
-    `replicas` begins with the preferred leader; `directories` has their log directories in the same
-    order. `leader` is NO_LEADER if there is none. `leader_recovery_state` is 1 after an unclean
-    election until the leader has recovered. `partition_epoch` grows with every change.
+    `replicas` starts with the preferred leader, and `directories` lists their log directories in
+    the same order. `leader` is NO_LEADER if there is no leader. `leader_recovery_state` is 1 from
+    an unclean election until the leader has recovered. `partition_epoch` increases with every
+    change.
 
-    Its lists are never changed, and are shared with records and other partitions: copies would be
-    most of what the garbage collector has to visit.
+    The lists must never be modified, because they are shared with records and other partitions.
+    Copying them would account for most of the garbage collector's work.
     """
 
     replicas: list[int]
@@ -38,14 +39,14 @@ class PartitionImage(NamedTuple):
         return bool(self.adding_replicas or self.removing_replicas)
 
     def directory_of(self, broker_id: int) -> UUID | None:
-        """The log directory of the replica on this broker; None if unknown."""
+        """Return the log directory of the replica on the given broker, or None if it is unknown."""
         if broker_id not in self.replicas or not self.directories:
             return None
         return self.directories[self.replicas.index(broker_id)]
 
 
 class TopicImage:
-    """`partitions` by index."""
+    """A topic in the metadata image. `partitions` is keyed by partition index."""
 
     __slots__ = ("name", "partitions", "topic_id")
 

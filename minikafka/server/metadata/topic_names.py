@@ -1,4 +1,4 @@
-"""Internal topics, and the rules for topic names with Kafka's error messages."""
+"""Names the internal topics and validates topic names, using Kafka's error messages."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ INTERNAL_TOPICS: Final = {
     TRANSACTION_STATE_TOPIC: "transaction.state.log.num.partitions",
     SHARE_GROUP_STATE_TOPIC: "share.coordinator.state.topic.num.partitions",
 }
-"""Topics that only brokers write, and the setting for their partitions; clients may read them."""
+"""Maps each internal topic to the setting for its partition count.
+
+Only brokers write to these topics, but clients may read them.
+"""
 
 MAX_LENGTH: Final = 249
 _LEGAL: Final = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
 
 
 def illegal_name_reason(name: str) -> str | None:
-    """Why `name` cannot be a topic's, None if it can."""
+    """Return the reason why `name` is not a valid topic name, or None if it is valid."""
     if not name:
         reason = "the empty string is not allowed"
     elif name in (".", ".."):
@@ -39,12 +42,13 @@ def illegal_name_reason(name: str) -> str | None:
 
 
 def collision_key(name: str) -> str:
-    """Topics with the same key cannot both exist: their metrics, where `.` becomes `_`, would
-    collide.
+    """Return the topic name as it appears in metric names, where `.` becomes `_`.
+
+    Two topics with the same key cannot coexist, because their metrics would collide.
     """
     return name.replace(".", "_")
 
 
 def may_collide(name: str) -> bool:
-    """Whether another name can have the same `collision_key`."""
+    """Return whether a different topic name could have the same `collision_key`."""
     return "." in name or "_" in name

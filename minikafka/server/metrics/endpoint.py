@@ -1,7 +1,8 @@
-"""The node's HTTP port: `/metrics`, `/livez` and `/readyz`, from before its start to its end.
+"""Serves `/metrics`, `/livez` and `/readyz` over HTTP, including during startup and shutdown.
 
-Requests arrive in the server's thread, which touches nothing of the node but its phase. While that
-may hold the node's event loop the thread answers alone; else it asks the loop.
+Requests arrive on the HTTP server's thread, which reads only the node's phase. During phases that
+may block the node's event loop, that thread responds without using the loop. Otherwise it runs the
+work on the loop.
 """
 
 from __future__ import annotations
@@ -29,16 +30,16 @@ _LOG = logging.getLogger("minikafka.metrics")
 
 _LOOP_TIMEOUT_S: Final = 10.0
 SCRAPES_MAX: Final = 4
-"""So many are made or being sent at once, each with its whole text in memory."""
+"""The maximum number of concurrent scrapes. Each scrape holds its whole response in memory."""
 
 
 class MetricsEndpoint:
-    """Owns the port until `close`."""
+    """The HTTP server for metrics and health checks. It keeps its port open until `close`."""
 
     def __init__(
         self, settings: BrokerSettings, status: NodeStatus, disk: Disk, wall_clock: WallClock
     ) -> None:
-        """Raises ListenError."""
+        """Start listening. Raises `ListenError` if the port cannot be bound."""
         self._settings = settings
         self._status = status
         self._started_s = wall_clock.now_ms() / 1000
@@ -56,7 +57,7 @@ class MetricsEndpoint:
         _LOG.info("/metrics, /livez and /readyz, without a login, on %s:%d", *self.address[1:])
 
     def close(self) -> None:
-        """Safe a second time."""
+        """Stop the HTTP server. Calling this method again has no effect."""
         self._server.close()
 
     async def _serve(self, path: str, send: Send) -> None:
@@ -85,7 +86,7 @@ class MetricsEndpoint:
             self._scrape_count -= 1
 
     async def _probe(self) -> tuple[bool, str | None]:
-        """Whether the node lives, and why it is not ready."""
+        """Return whether the node is live, and the reason why it is not ready (None if it is)."""
         if (phase := self._status.phase) is not Phase.RUNNING:
             return True, phase.text
         try:
@@ -95,8 +96,10 @@ class MetricsEndpoint:
             return False, f"its event loop has not answered in {_LOOP_TIMEOUT_S:g} s"
 
     async def _obstacle(self) -> str | None:
-        """Of a node that runs. One that loses the quorum stays ready: it serves what it leads, and
-        all nodes would be taken out of service together.
+        """Return the reason why a running node is not ready, or None if it is ready.
+
+        A node that loses the quorum stays ready. It can still serve the partitions that it leads,
+        and otherwise all nodes would be taken out of service at the same time.
         """
         quorum = self._status.quorum
         assert quorum is not None, "it has started"

@@ -1,4 +1,4 @@
-"""Prometheus's text format, version 0.0.4, written sample by sample (ADR 45)."""
+"""Writes metrics in the Prometheus text format, version 0.0.4 (ADR 45)."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from typing import Final
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 _PIECE_BYTES: Final = 256 << 10
-"""One buffer of tens of megabytes takes 10 ms to move when it grows."""
+"""The size of each output chunk. Resizing one buffer of tens of megabytes would take 10 ms."""
 
 
 def label(name: str, value: str) -> str:
-    """`name="value"`, whatever the value holds. Several are joined by commas."""
+    """Return the label as `name="value"`, with special characters in the value escaped."""
     text = value.encode(errors="backslashreplace").decode()
     text = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
     return f'{name}="{text}"'
 
 
 class Family:
-    """The samples of one name, which must stand together.
+    """The samples of one metric, which the text format requires to be adjacent.
 
-    They are kept as text: objects for a million of them would keep the garbage collector busy.
+    Samples are stored as text, because a million sample objects would slow down garbage collection.
     """
 
     __slots__ = ("_name", "pieces")
@@ -29,7 +29,7 @@ class Family:
         self.pieces: list[bytearray] = []
 
     def add(self, value: float, labels: str = "") -> None:
-        """One sample; a bool is 0 or 1."""
+        """Add one sample. A boolean value is written as 0 or 1."""
         name, pieces = self._name, self.pieces
         line = f"{name}{{{labels}}} {+value}\n" if labels else f"{name} {+value}\n"
         if pieces and len(pieces[-1]) < _PIECE_BYTES:
@@ -39,17 +39,17 @@ class Family:
 
 
 class Exposition:
-    """The families of one scrape. Those without samples are left out."""
+    """The metric families of one scrape. Families without samples are omitted from the output."""
 
     def __init__(self) -> None:
         self._families: dict[str, Family] = {}
 
     def gauge(self, name: str, meaning: str) -> Family:
-        """A value that may go up and down."""
+        """Return the family for a gauge, which is a value that can increase and decrease."""
         return self._family(name, "gauge", meaning)
 
     def counter(self, name: str, meaning: str) -> Family:
-        """A value that only grows while the process lives."""
+        """Return the family for a counter, which only increases while the process runs."""
         return self._family(name, "counter", meaning)
 
     def _family(self, name: str, kind: str, meaning: str) -> Family:
@@ -57,7 +57,7 @@ class Exposition:
         return self._families.setdefault(head, Family(name))
 
     def take_text(self) -> list[bytes | bytearray]:
-        """The whole text in pieces, which are no longer kept here."""
+        """Return the output as a list of chunks, and remove the chunks from this object."""
         found: list[bytes | bytearray] = []
         for head, family in self._families.items():
             if family.pieces:

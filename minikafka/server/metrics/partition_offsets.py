@@ -1,7 +1,8 @@
-"""The ends and starts of logs that lag is measured against, and when each was first seen.
+"""Collects the log start and end offsets that are needed to compute consumer lag.
 
-A group's coordinator is seldom the leader of its partitions. So a scrape asks the other brokers
-with ListOffsets, on the inter-broker listener. What they do not tell in time is unknown.
+A group's coordinator is rarely the leader of the partitions that the group consumes. Each scrape
+therefore sends ListOffsets requests to the other brokers on the inter-broker listener. Offsets that
+do not arrive in time are treated as unknown.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.metrics")
 
 _ANSWER_TIMEOUT_S: Final = 2.0
-"""Well below the 10 s after which Prometheus gives a scrape up."""
+"""The time to wait for other brokers, which is well below Prometheus's 10 s scrape timeout."""
 _PARTITIONS_PER_REQUEST: Final = 200
-"""So many hold the other broker for a few milliseconds."""
+"""The size limit of a request, so that it blocks the other broker for only a few milliseconds."""
 _MARKS_MAX: Final = 64
 _CONSUMER: Final = -1
 LATEST: Final = -1
@@ -42,28 +43,31 @@ EARLIEST: Final = -2
 
 
 class OffsetHistory:
-    """Where scrapes have found the end (or start) of a log, each with the time of the first."""
+    """The end (or start) offsets of a log that scrapes have seen, and when each was first seen."""
 
     __slots__ = ("_offsets", "_seen_ms", "is_current", "topic_id")
 
     def __init__(self, topic_id: UUID) -> None:
         self.topic_id = topic_id
         self.is_current = False
-        """Whether the last offset is of this scrape."""
+        """Whether the latest offset was obtained during the current scrape."""
         self._offsets = array("q")
         self._seen_ms = array("q")
 
     @property
     def offset(self) -> int:
-        """Where it was found last."""
+        """The most recently observed offset."""
         return self._offsets[-1]
 
     def add(self, offset: int, now_ms: int) -> None:
-        """It is here now. Older marks grow sparse."""
+        """Record the offset observed at `now_ms`. Older entries are thinned out to limit memory
+        use.
+        """
         offsets, seen_ms = self._offsets, self._seen_ms
         self.is_current = True
         if offsets and offset <= offsets[-1]:
-            first = bisect_right(offsets, offset - 1)  # below the last after an unclean election
+            # The offset can decrease after an unclean election.
+            first = bisect_right(offsets, offset - 1)
             offsets[first] = offset
             del offsets[first + 1 :], seen_ms[first + 1 :]
             return
@@ -73,36 +77,39 @@ class OffsetHistory:
         seen_ms.append(now_ms)
 
     def lag(self, offset: int) -> int:
-        """Never negative: a commit may be newer than the end that was asked for."""
+        """Return how far `offset` is behind the latest observed offset.
+
+        The result is never negative, although a commit can be newer than the observed end offset.
+        """
         return max(0, self.offset - offset)
 
     def lag_ms(self, offset: int, now_ms: int) -> int:
-        """For how long the record at `offset` is known to have waited."""
+        """Return the time since a scrape first saw the record at `offset`, or 0 if none has."""
         first = bisect_right(self._offsets, offset)
         return now_ms - self._seen_ms[first] if first < len(self._offsets) else 0
 
 
 class PartitionOffsets:
-    """Owns the histories of the partitions that this broker's groups have offsets in."""
+    """Keeps an offset history for each partition that this broker's groups consume."""
 
     def __init__(self, services: BrokerServices, timestamp: int) -> None:
-        """`timestamp` is LATEST for high watermarks, EARLIEST for log start offsets."""
+        """Pass LATEST as `timestamp` for high watermarks, or EARLIEST for log start offsets."""
         self._services = services
         self._timestamp = timestamp
         self._histories: dict[tuple[str, int], OffsetHistory] = {}
         self._unasked: dict[int, list[tuple[str, int]]] = {}
-        """By leader, until it has answered all or failed."""
+        """The partitions still to request from each leader, until that leader finishes or fails."""
         self._answered = asyncio.Event()
         self._deadline_s = 0.0
         self._was_denied = False
 
     def get(self, topic: str, index: int) -> OffsetHistory | None:
-        """None if this scrape has not found the offset."""
+        """Return a partition's history, or None if the current scrape did not obtain its offset."""
         history = self._histories.get((topic, index))
         return history if history is not None and history.is_current else None
 
     def ask(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
-        """Begin to find the offsets of these partitions, and forget all others."""
+        """Start fetching the offsets of the `wanted` partitions, and drop all other histories."""
         services, before = self._services, self._histories
         self._histories, self._unasked = {}, {}
         histories, unasked = self._histories, self._unasked
@@ -134,7 +141,10 @@ class PartitionOffsets:
             history.add(offset, loop_time_ms())
 
     async def answered(self) -> None:
-        """Wait for the other brokers, but not for long; later answers are ignored."""
+        """Wait until the other brokers respond or the timeout expires.
+
+        Late responses are ignored.
+        """
         if self._unasked:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(self._deadline_s):

@@ -1,4 +1,4 @@
-"""Rates and averages over about the last minute, from counters that are read only by scrapes."""
+"""Computes rates over roughly the last minute from counters that are read only during scrapes."""
 
 from __future__ import annotations
 
@@ -10,13 +10,17 @@ _MARK_EVERY_S: Final = 5.0
 
 
 class RecentGrowth:
-    """Remembers what a counter was at earlier scrapes; `now_s` is monotonic."""
+    """Remembers a counter's values at earlier scrapes. `now_s` must be a monotonic time."""
 
     def __init__(self, value: float, now_s: float) -> None:
         self._marks = deque([(now_s, value)])
 
     def observe(self, value: float, now_s: float) -> tuple[float, float]:
-        """(growth, seconds) since the last scrape that is a minute old, or since the first."""
+        """Record the counter's value, and return its increase and the elapsed seconds.
+
+        Both are measured from the latest scrape that is at least a minute old, or else from the
+        initial value.
+        """
         marks = self._marks
         while len(marks) > 1 and now_s - marks[1][0] >= _WINDOW_S:
             marks.popleft()
@@ -26,6 +30,6 @@ class RecentGrowth:
         return value - before, now_s - then_s
 
     def rate(self, value: float, now_s: float) -> float:
-        """That growth per second."""
+        """Record the counter's value, and return its recent increase per second."""
         growth, seconds = self.observe(value, now_s)
         return max(0.0, growth / seconds) if seconds > 0 else 0.0

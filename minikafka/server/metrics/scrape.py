@@ -1,4 +1,4 @@
-"""One scrape, in the node's event loop: which series a node has, and giving way between them."""
+"""Collects all of a node's metrics on its event loop, yielding regularly to other requests."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ if TYPE_CHECKING:
 
 
 class Scraper:
-    """Owns what is remembered between scrapes. Each part is made when the node has its source."""
+    """Holds the state that is kept between scrapes.
+
+    Each group of metrics is set up once the node has started the component that it measures.
+    """
 
     def __init__(self, settings: BrokerSettings, status: NodeStatus, disk: Disk) -> None:
         self._settings = settings
@@ -53,7 +56,7 @@ class Scraper:
                 self._requests = RequestTimes(dispatcher)
 
     async def write(self, out: Exposition) -> None:
-        """All that the node can tell by now."""
+        """Write all metrics that are available in the node's current phase."""
         async with self._one_at_a_time:
             self._load.write(out)
             await in_slices(write_descriptors(out))
@@ -82,7 +85,7 @@ class _BrokerScraper:
         await in_slices(self._groups.write_members(out))
         consumed: dict[str, set[int]] = {}
         await in_slices(find_shared(self._services, consumed))
-        await in_slices(self._starts.ask(consumed))  # only the backlog needs them
+        await in_slices(self._starts.ask(consumed))  # Only share groups need the start offsets.
         await in_slices(self._groups.find_consumed(consumed))
         await in_slices(self._ends.ask(consumed))
         await self._starts.answered()

@@ -1,4 +1,4 @@
-"""How far a node has come in its start or stop, and which of its parts exist by now."""
+"""Tracks a node's startup or shutdown phase, and the components that have started so far."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 
 class Phase(Enum):
-    """In their order. `broker_state` is Kafka's BrokerState; `text` is for the operator."""
+    """The phases of a node's lifecycle, in order.
+
+    `broker_state` is Kafka's BrokerState value, and `text` describes the phase to the operator.
+    """
 
     FINDING_CLUSTER = 1, "starting: asks the quorum for the id of the cluster"
     OPENING = 1, "starting: opens its directories and the metadata log"
@@ -31,15 +34,15 @@ class Phase(Enum):
 
     @property
     def works_on_disk(self) -> bool:
-        """Whether it takes as long as there is data, and may hold the event loop meanwhile."""
+        """Whether the phase's duration grows with the data on disk and may block the event loop."""
         return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
 
 
 class NodeStatus:
-    """Written by the node. `watchers` are told of each phase that it enters.
+    """The node's current phase and components. `watchers` are called on each phase change.
 
-    `quorum` is there once it has started, `dispatcher`, that of the clients' listeners, from
-    UNFENCING on. Only `phase` may be read from another thread.
+    `quorum` is set once the quorum has started. `dispatcher`, which serves the client listeners, is
+    set from the UNFENCING phase on. Only `phase` may be read from another thread.
     """
 
     def __init__(self) -> None:
@@ -50,7 +53,7 @@ class NodeStatus:
         self.listeners: list[Listeners] = []
 
     def enter(self, phase: Phase) -> None:
-        """The node goes on to `phase`."""
+        """Switch to `phase` and notify the watchers."""
         self.phase = phase
         for watcher in self.watchers:
             watcher(phase)

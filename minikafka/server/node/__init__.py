@@ -1,7 +1,7 @@
-"""A node as a process.
+"""Runs a minikafka node as a process.
 
-`broker` has the order of start and stop, `server` the part of a node that is a broker, `lifecycle`
-its registration and heartbeats, `log_directories` its logs. `main` and `command` are
-`minikafka-broker`, `configuration` collects its settings, and `dynamic_config` applies changes
-while it runs.
+`broker` defines the startup and shutdown order, and `server` implements the broker role.
+`lifecycle` handles registration and heartbeats, and `log_directories` manages the logs. `main` and
+`command` implement `minikafka-broker`. `configuration` loads the settings, and `dynamic_config`
+applies changes at run time.
 """

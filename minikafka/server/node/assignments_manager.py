@@ -1,9 +1,9 @@
-"""Tells the controller of replicas in another log directory than the metadata says (KIP-858).
+"""Reports to the controller when a replica's log directory differs from the metadata (KIP-858).
 
-That is so for all replicas after a disk was replaced, and for new ones of a broker with several
-directories where the controller leaves the choice to it, as Apache Kafka's does. The controller
-must know: when a directory fails, it elects others for the partitions in it; and a replica that the
-metadata puts into a directory that no longer exists cannot be elected.
+This happens to all replicas after a disk is replaced. It also happens to new replicas if the
+controller lets the broker choose the directory, as Apache Kafka's controller does. The controller
+needs the right directories to elect new leaders when a directory fails. It also cannot elect a
+replica whose recorded directory no longer exists.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.broker")
 
 _PAUSE_S = 0.5
-"""Between requests: gives the metadata time to follow, and new replicas time to add up."""
+"""The pause between requests, which lets the metadata catch up and more changes accumulate."""
 _REPLICAS_PER_REQUEST = 2250
-"""As many as Apache Kafka's brokers send at once."""
+"""The maximum number of replicas per request, which is the same as in Apache Kafka."""
 
 
 class AssignmentsManager:
-    """Keeps the replicas of one broker whose directory the metadata may have wrong."""
+    """Tracks the local replicas whose directory in the metadata may be wrong."""
 
     def __init__(
         self,
@@ -65,7 +65,10 @@ class AssignmentsManager:
         replicas.on_misplaced = self._check
 
     async def run(self) -> None:
-        """Report each until the metadata has it. The broker is registered with its directories."""
+        """Keep sending AssignReplicasToDirs requests until the metadata matches the disk.
+
+        The broker must already be registered with its directories.
+        """
         while True:
             await self._found.wait()
             self._found.clear()
@@ -90,7 +93,7 @@ class AssignmentsManager:
             self._found.set()
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
-        """Where a replica is, if that is not where the metadata puts it."""
+        """Return a replica's actual directory if it differs from the metadata, otherwise None."""
         found = self._image.partition(topic, index)
         said = None if found is None else found.directory_of(self._node_id)
         if found is None or said is None:
@@ -105,7 +108,10 @@ class AssignmentsManager:
         return None if directory.meta.directory_id == said else directory.meta.directory_id
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
-        """The next misplaced replicas by directory; forgets those that the metadata has right."""
+        """Return the next batch of replicas to report, grouped by directory.
+
+        Replicas whose metadata is now correct are dropped from the pending set.
+        """
         found: dict[UUID, dict[UUID, AssignReplicasToDirsRequestTopicData]] = {}
         count = 0
         for key in list(self._misplaced):

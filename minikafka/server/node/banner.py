@@ -1,10 +1,10 @@
-"""What a node says on standard output when it is ready: to a person, or to a program."""
+"""Builds the banner or the JSON line that a node prints on standard output when it is ready."""
 
 import os
 from collections.abc import Sequence
 
 Addresses = Sequence[tuple[str, str, int]]
-"""(listener, host, port) each."""
+"""A sequence of (listener name, host, port) tuples."""
 
 
 def ready_line(
@@ -13,7 +13,7 @@ def ready_line(
     log_dirs: Sequence[str],
     metrics: str | None = None,
 ) -> str:
-    """One line of JSON; `bootstrap` and `port` are those of the first listener for clients."""
+    """Return the JSON ready line. `bootstrap` and `port` refer to the first client listener."""
     import json
 
     listeners = {name: f"{shown(host)}:{port}" for name, host, port in (*addresses, *controllers)}
@@ -38,7 +38,10 @@ def banner(
     *,
     temporary: bool,
 ) -> str:
-    """Where clients connect, and three ways to try it, in at most ten lines."""
+    """Return the startup banner, which shows the node's addresses and three usage examples.
+
+    The banner has at most ten lines.
+    """
     places = ", ".join(f"{shown(host)}:{port}" for _, host, port in addresses)
     kept = "a temporary directory, gone at the end" if temporary else ", ".join(log_dirs)
     does = f"listens on {places}" if addresses else "runs as a controller"
@@ -61,7 +64,7 @@ def banner(
 
 
 def shown(host: str) -> str:
-    """A host to connect to from this machine, IPv6 in brackets."""
+    """Return `host` in a form that a local client can connect to, with IPv6 in brackets."""
     if host in ("", "0.0.0.0", "::"):
         return "localhost"
     return f"[{host}]" if ":" in host else host

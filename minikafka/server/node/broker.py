@@ -1,14 +1,18 @@
-"""One node: its start order and its stop order, and nothing else.
+"""Defines the order in which a node starts and stops its components.
 
-Start: directories → metadata log → the controllers' listener, which must answer before there is a
-leader → ports taken → registration → metadata up to it → logs of the replicas → unfenced →
-connections accepted. Before its registration the metadata gives a broker the roles of the process
-before, which may have had more on its disk. Nobody gets in before the broker is ready, so that no
-client sees less than before the restart. A node that is only a controller ends with its listener.
+At startup, the node opens its directories and the metadata log, and then starts the controller
+listener, which must respond before a leader can be elected. A controller-only node is then ready. A
+broker goes on to bind its client ports, register, apply the metadata up to its registration, load
+its logs, get unfenced, and finally accept connections.
 
-Stop: controlled shutdown → no more connections, parked requests answered → leadership of the quorum
-handed over, while the controllers' listener still answers → metadata log closed → replicas' logs
-closed and marked clean. Nothing durable depends on the stop being reached.
+The broker registers before it acts on the metadata, because older metadata gives it the roles of
+its previous process, which may have had more data on disk. It accepts clients last, so that no
+client sees less data than before the restart.
+
+At shutdown, the broker performs a controlled shutdown, stops accepting connections and responds to
+delayed requests. The node then resigns as quorum leader while its controller listener still
+responds, and closes the metadata log. Last, it closes the replica logs and marks them clean.
+Durability never depends on a graceful shutdown.
 """
 
 from __future__ import annotations
@@ -60,7 +64,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.broker")
 
 RESIGN_TIMEOUT_S = 1.0
-"""An election takes a tenth of that, if a majority is up."""
+"""The time to wait for a new quorum leader. With a majority, an election takes a tenth of this."""
 
 
 _REASONS = (
@@ -76,11 +80,12 @@ _REASONS = (
 
 
 class Broker:
-    """A node in one process: a broker, a controller, or both.
+    """A node with the broker role, the controller role, or both.
 
-    `addresses` are (listener, host, port) of the client listeners once started. `failed` gets the
-    exception that the node cannot live with. `controller` is None on a node without that role.
-    `status` says how far its start or stop has come.
+    Attributes:
+        failed: A future that receives the exception if the node hits a fatal error.
+        controller: The controller state machine, or None if the node is not a controller.
+        status: The node's current startup or shutdown phase.
     """
 
     failed: asyncio.Future[None]
@@ -97,10 +102,11 @@ class Broker:
         age_clock: AgeClock | None = None,
         intercept: Callable[[Dispatcher], Interceptor] | None = None,
     ) -> None:
-        """`metadata_disk` gives the metadata log an fsync executor of its own.
+        """Create a node without starting it.
 
-        The test kit passes an `age_clock` that it can move, and `intercept`, which is called once
-        with the broker's dispatcher and returns its `interceptor` (ADR 17).
+        `metadata_disk` gives the metadata log a separate fsync executor. The test kit passes an
+        `age_clock` that it can advance, and `intercept`, which is called once with the broker's
+        dispatcher and returns the request interceptor (ADR 17).
         """
         self._settings = settings
         self._given_cluster_id = cluster_id
@@ -122,28 +128,28 @@ class Broker:
 
     @property
     def addresses(self) -> list[Address]:
-        """Where clients connect, once started."""
+        """The (listener, host, port) of each client listener, available after startup."""
         return [] if self._server is None else self._server.listeners.addresses
 
     @property
     def controller_addresses(self) -> list[Address]:
-        """Where the quorum and brokers reach this node's controller, once started."""
+        """The addresses of the controller listeners, available after startup."""
         return [] if self._controllers is None else self._controllers.addresses
 
     @property
     def metrics_addresses(self) -> list[Address]:
-        """Where /metrics is served, if it is."""
+        """The address of the metrics endpoint, or an empty list if it is disabled."""
         return [] if self._metrics is None else [self._metrics.address]
 
     @property
     def unauthenticated(self) -> list[str]:
-        """The listeners where other machines get in without saying who they are, once started."""
+        """The listeners that accept unauthenticated connections from other machines."""
         clients = None if self._server is None else self._server.listeners
         kinds = filter(None, (clients, self._controllers))
         return [address for listeners in kinds for address in listeners.unauthenticated()]
 
     def forget_quota_usage(self) -> None:
-        """For the test kit: past connections and changes of topics count for no quota."""
+        """Reset the connection rate and partition mutation quotas, for the test kit."""
         if self._server is not None:
             self._server.listeners.connection_quotas.forget_rates()
         if self._controller_server is not None:
@@ -151,18 +157,18 @@ class Broker:
 
     @property
     def quorum(self) -> RaftManager | None:
-        """This node's part in the metadata quorum, while it runs."""
+        """The node's Raft manager, or None while the node is not running."""
         return self._quorum
 
     async def start(self) -> None:
-        """Start in the order of the module; raises StartError, after which nothing is left open."""
+        """Start the node. If startup fails, release all resources and raise `StartError`."""
         loop = asyncio.get_running_loop()
         self.failed = loop.create_future()
         self._scope = Scope("broker", self._task_failed)
         self._age_clock = self._given_age_clock or AgeClock(loop, self._wall_clock)
         self._purgatory = Purgatory(loop)
         try:
-            # Before anything is written.
+            # Check the security settings before anything is written to disk.
             require_known_authorizer(self._settings)
             self._security = NodeSecurity(self._settings, self._wall_clock, self._scope)
             self._security.is_starting = True
@@ -211,7 +217,7 @@ class Broker:
         )
 
     async def _start_quorum(self, storage: Storage) -> tuple[RaftManager, NodeToControllerChannel]:
-        """Take part in the quorum: as a controller, or as an observer."""
+        """Join the metadata quorum, either as a controller or as an observer."""
         settings = self._settings
         controller = None
         if settings.is_controller:
@@ -265,9 +271,9 @@ class Broker:
         return quorum, channel
 
     async def stop(self) -> None:
-        """Stop cleanly. Safe after a failed start and a second time."""
+        """Shut down gracefully. It is safe to call this twice or after a failed startup."""
         if self._server is not None:
-            # A broker that has failed, or stops a second time, has nothing left to hand over.
+            # A broker that has failed or has already stopped cannot do a controlled shutdown.
             is_running = self._quorum is not None and not self.failed.done()
             await self._server.stop(is_controlled=is_running)
         else:
@@ -284,12 +290,12 @@ class Broker:
             await self._log_directories.stop_background_tasks()
         await self._stop_quorum()
         if self._log_directories is not None:
-            # Last, for this marks the directories as cleanly shut down.
+            # This must come last, because it marks the directories as cleanly shut down.
             await self._log_directories.close(epoch)
         await self._close()
 
     async def _close(self) -> None:
-        """Close everything, whether it was stopped cleanly or not; users before what they use."""
+        """Release all resources, closing each component before its dependencies."""
         if self._metrics is not None:
             self._metrics.close()
         if self._server is not None:
@@ -312,7 +318,7 @@ class Broker:
             except OSError as error:
                 logger.error("the metadata log was not closed cleanly: %s", error)
 
-    # -- parts of the start ---------------------------------------------------------------------
+    # -- startup steps ----------------------------------------------------------------------------
 
     def _serve_metrics(self) -> None:
         if self._settings.minikafka_metrics_port >= 0:
@@ -350,7 +356,7 @@ class Broker:
         return storage
 
     def _of_node(self, storage: Storage, image: MetadataImage, **others: Any) -> dict[str, Any]:
-        """What the services of all listeners have."""
+        """Return the constructor arguments that the broker and controller services share."""
         return {
             "settings": self._settings,
             "security": self._security,
@@ -364,19 +370,20 @@ class Broker:
             **others,
         }
 
-    # -- while it runs --------------------------------------------------------------------------
+    # -- failure handling -------------------------------------------------------------------------
 
     def _directory_offline(self) -> None:
         if self._server is not None:
             self._server.log_directory_failed()
 
     def _task_failed(self, name: str, error: BaseException) -> None:
-        if not isinstance(error, StorageError):  # that one is a sentence, with which the node ends
+        # A StorageError is logged without a traceback when the node exits.
+        if not isinstance(error, StorageError):
             logger.error("%s failed", name, exc_info=error)
         if isinstance(error, (OSError, StorageError)) or name.endswith(
             (QUORUM_TASK, ACTIVATE_TASK)
         ):
-            # A node without its metadata log could only ever answer NOT_CONTROLLER.
+            # Without its metadata log, a node could only ever respond with NOT_CONTROLLER.
             self._fail(error)
 
     def _fail(self, error: BaseException) -> None:

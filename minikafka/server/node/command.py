@@ -1,7 +1,7 @@
-"""The command `minikafka-broker`: from arguments, file and environment to a running broker.
+"""Implements `minikafka-broker`, which loads the configuration and runs a node.
 
-Exit codes: 0 after SIGTERM, SIGINT or SIGHUP, 1 when the broker cannot start or fails, 2 for wrong
-arguments or settings, 128 + number at a second signal.
+The exit status is 0 after SIGTERM, SIGINT or SIGHUP, 1 if the node fails to start or fails later,
+and 2 for invalid arguments or settings. A second signal exits with 128 plus the signal number.
 """
 
 import logging
@@ -33,7 +33,7 @@ _LOG = logging.getLogger("minikafka.settings")
 
 
 def run_command(words: Sequence[str]) -> int:
-    """Runs a broker until it is told to stop; returns the exit code."""
+    """Parse the command line, run a node until it stops, and return the exit status."""
     try:
         line = parse_command_line(words)
     except UsageError as error:
@@ -74,7 +74,10 @@ def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
 
 
 def _cluster_id_of_image(settings: BrokerSettings) -> str | None:
-    """`CLUSTER_ID`, which the image apache/kafka formats empty directories with: only for those."""
+    """Return `CLUSTER_ID` from the environment, unless a log directory is already formatted.
+
+    The apache/kafka container image uses this variable to format empty directories.
+    """
     given = os.environ.get("CLUSTER_ID")
     if not given or any(
         os.access(f"{path}/{META_PROPERTIES}", os.F_OK) for path in settings.log_dirs
@@ -89,7 +92,7 @@ def _usage_error(text: str) -> int:
 
 
 def _load(line: CommandLine) -> Loaded:
-    """The values from all sources, over the defaults that the command line implies."""
+    """Load the settings from all sources, on top of the defaults implied by the command line."""
     from_file = None if line.file is None else read_properties(line.file)
     defaults = dict(ALONE) if from_file is None else {}
     if line.dev:
@@ -108,7 +111,7 @@ def _names_a_directory(loaded: Loaded) -> bool:
 
 
 def _temporary_directory(until_the_end: ExitStack) -> str:
-    # Imported only for --dev: it costs 3 ms.
+    # Import tempfile only for --dev, because the import takes 3 ms.
     from tempfile import TemporaryDirectory
 
     return until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
@@ -129,7 +132,7 @@ def _warn_of_open_references(loaded: Loaded) -> None:
         return
     for key, value in loaded.values.items():
         if "${" in value and key not in loaded.references:
-            # Without the value: who writes ${ in a password may mean it.
+            # Do not log the value, because it may be a password that contains "${".
             _LOG.warning("%s: ${…} is taken literally, no provider has such a value", key)
 
 

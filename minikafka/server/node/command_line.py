@@ -1,4 +1,4 @@
-"""The words of the command line. Written by hand: argparse costs 7 ms of every start."""
+"""Parses the command line without argparse, which would add 7 ms to every startup."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -31,11 +31,11 @@ setting; a second SIGTERM or SIGINT ends it at once with 128 + its number.
 
 
 class UsageError(ValueError):
-    """Words that make no command."""
+    """Raised when the command-line arguments are invalid."""
 
 
 class CommandLine:
-    """What the words say."""
+    """The parsed options of `minikafka-broker`."""
 
     __slots__ = (
         "banner",
@@ -64,7 +64,10 @@ class CommandLine:
 
 
 def parse_command_line(words: Sequence[str]) -> CommandLine:
-    """UsageError when the words make no command. `--option value` and `--option=value` are one."""
+    """Parse the arguments, accepting both `--option value` and `--option=value`.
+
+    Raises `UsageError` if the arguments are invalid.
+    """
     line = CommandLine()
     rest = list(reversed(words))
     while rest:

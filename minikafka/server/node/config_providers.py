@@ -1,10 +1,11 @@
-"""`${PROVIDER:PATH:KEY}` in values: taken from files and the environment (KIP-297, KIP-421).
+"""Resolves `${PROVIDER:PATH:KEY}` in settings from files and the environment (KIP-297, KIP-421).
 
-`config.providers` names the providers, `config.providers.NAME.class` says what each is and
-`config.providers.NAME.param.…` what it may read. The three that come with Kafka are here; a Java
-class cannot be loaded, which is an error as soon as a value refers to it.
+`config.providers` lists the providers, `config.providers.NAME.class` selects each provider's type,
+and `config.providers.NAME.param.…` restricts what it may read. Kafka's three built-in providers are
+implemented here. Other Java classes cannot be loaded, and a value that refers to such a provider is
+an error.
 
-A reference to what is not there, or not allowed, stays as it is written, as with Kafka.
+As in Kafka, a reference to a missing or disallowed value is left unchanged.
 """
 
 import os
@@ -17,21 +18,21 @@ from minikafka.server.node.configuration_files import read_properties, read_text
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.kinds import parse_list
 
-#: compiled at its first use, which most nodes never come to
+#: This pattern is compiled on first use, because most nodes never need it.
 _REFERENCE: Final = r"\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}"
 _PACKAGE: Final = "org.apache.kafka.common.config.provider."
 
-#: (path, or "" where there is none; key) → value, None: there is no such value
+#: A provider takes a path (or "") and a key, and returns the value or None if there is none.
 Provider = Callable[[str, str], str | None]
 
 
 def resolve_references(
     values: Mapping[str, str], environ: Mapping[str, str]
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """`values` with what their references stand for, and (key → as written) of those that changed.
+    """Return `values` with all references resolved, and the original text of each changed value.
 
-    SettingError: a provider that is none, or that cannot read what it is asked for. Its text never
-    holds a value that was read.
+    Raises `SettingError` if a provider is unsupported or a reference is invalid. The error message
+    never contains a resolved value.
     """
     providers = {
         name: _provider(name, values, environ)
@@ -93,7 +94,7 @@ def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]
 
 
 def _files(is_allowed: Callable[[str], bool]) -> Provider:
-    """Keys of properties files."""
+    """Return a provider that reads keys from properties files."""
     read: dict[str, dict[str, str]] = {}
 
     def entry(path: str, wanted: str) -> str | None:
@@ -107,7 +108,7 @@ def _files(is_allowed: Callable[[str], bool]) -> Provider:
 
 
 def _directories(is_allowed: Callable[[str], bool]) -> Provider:
-    """Whole files, by their names in a directory."""
+    """Return a provider that reads the whole content of a named file in a directory."""
 
     def content(path: str, wanted: str) -> str | None:
         if not path or "/" in wanted or not is_allowed(path):
@@ -121,7 +122,10 @@ def _directories(is_allowed: Callable[[str], bool]) -> Provider:
 
 
 def _allowed(key: str, values: Mapping[str, str]) -> Callable[[str], bool]:
-    """Whether a path lies within those that `key` lists; without it all do."""
+    """Return a function that checks whether a path is within the paths listed in setting `key`.
+
+    If the setting is absent, all paths are allowed.
+    """
     paths = parse_list(values.get(key, ""))
     for path in paths:
         if not path.startswith("/") or not os.access(path, os.F_OK):

@@ -1,4 +1,4 @@
-"""A node's settings from all sources: file, environment, command line, config providers."""
+"""Merges a node's settings from the file, environment, command line and config providers."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -13,10 +13,12 @@ from minikafka.server.settings.properties import PropertiesError
 
 
 class Loaded(NamedTuple):
-    """The values of a node, and what is to be said of them.
+    """A node's raw setting values, before they are validated.
 
-    `unknown`: (key, known key that may have been meant or None), each key once. `references`: key →
-    text as written, of values that a config provider gave and that no message may show.
+    Attributes:
+        unknown: Each unknown key, paired with a similar known key or None.
+        references: The original text of each value that a config provider resolved. The resolved
+            values must never appear in messages.
     """
 
     values: dict[str, str]
@@ -24,7 +26,10 @@ class Loaded(NamedTuple):
     references: dict[str, str]
 
     def settings(self, system_properties: Mapping[str, str] | None = None) -> BrokerSettings:
-        """SettingError: as `BrokerSettings.parse`, but without a value that a provider gave."""
+        """Parse the values into `BrokerSettings`.
+
+        Raises `SettingError`, whose message never contains a value from a config provider.
+        """
         try:
             return BrokerSettings.parse(self.values, system_properties)
         except SettingError as error:
@@ -34,7 +39,7 @@ class Loaded(NamedTuple):
 
 
 def parse_overrides(overrides: Iterable[str]) -> dict[str, str]:
-    """`key=value` words of a command line; PropertiesError when one has no `=` or no key."""
+    """Parse `key=value` arguments. Raises `PropertiesError` if the key or the `=` is missing."""
     values = {}
     for override in overrides:
         key, equals, value = override.partition("=")
@@ -50,11 +55,12 @@ def load(
     environ: Mapping[str, str] | None = None,
     defaults: Mapping[str, str] | None = None,
 ) -> Loaded:
-    """The values of a node: `defaults`, over them the file, the environment, the overrides.
+    """Merge `defaults`, the file, the environment and the overrides. Later sources win.
 
-    `from_file` are the pairs of a server.properties, None without one. PropertiesError when an
-    override is none, or when there is a file and nothing is set at all: a file that was lost while
-    it was saved starts no node on defaults. Whether values are right says `BrokerSettings.parse`.
+    `from_file` holds the contents of server.properties, or None if no file was given. Raises
+    `PropertiesError` if an override is malformed, or if a file was given but no source sets
+    anything. This keeps a node from starting with defaults after its file was truncated. The values
+    are validated later, by `BrokerSettings.parse`.
     """
     from_overrides = parse_overrides(overrides)
     overlay, misspelt = from_environment(environ or {})
@@ -67,7 +73,7 @@ def load(
 
 
 def load_file(path: str, environ: Mapping[str, str]) -> Loaded:
-    """What a server.properties says by itself; `environ` is for its references only."""
+    """Load only a server.properties file. `environ` is used only to resolve references."""
     from_file = read_properties(path)
     _require_settings(from_file)
     resolved, references = _without_references(from_file, environ)

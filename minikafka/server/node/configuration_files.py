@@ -1,12 +1,15 @@
-"""Text that people have written is read here, whichever editor or shell saved it."""
+"""Reads configuration files in any of the text encodings that editors and shells produce."""
 
 from minikafka.server.settings.properties import PropertiesError, parse_properties
 from minikafka.server.settings.text_file import TextFileError, decode_text
 
 
 def read_text(path: str) -> str:
-    """The text of the file at `path`. TextFileError names it when it is none, or OSError."""
-    with open(path, "rb") as file:  # noqa: PTH123  # importing pathlib costs 4 ms of each start
+    """Return the text of the file at `path`.
+
+    Raises `TextFileError` if it is not a text file, and `OSError` if it cannot be read.
+    """
+    with open(path, "rb") as file:  # noqa: PTH123  # Importing pathlib would add 4 ms to startup.
         content = file.read()
     try:
         return decode_text(content)
@@ -15,9 +18,9 @@ def read_text(path: str) -> str:
 
 
 def read_properties(path: str) -> dict[str, str]:
-    """The pairs of the properties file at `path`, in any encoding that tells itself.
+    """Return the keys and values in a properties file, detecting its encoding automatically.
 
-    TextFileError names the file and what is wrong with it, OSError when it cannot be read.
+    Raises `TextFileError` if the file is malformed, and `OSError` if it cannot be read.
     """
     text = read_text(path)
     try:

@@ -1,4 +1,4 @@
-"""Tells the parts of a node when its effective settings have changed (KIP-226)."""
+"""Notifies a node's components when its dynamic broker configs change (KIP-226)."""
 
 from __future__ import annotations
 
@@ -19,22 +19,23 @@ logger = logging.getLogger("minikafka.settings")
 
 
 class DynamicBrokerConfig:
-    """The settings in effect on this node, and those who follow them."""
+    """Computes this node's effective settings and passes them to the registered callbacks."""
 
     def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
         self._own = settings
         self._image = image
         self._followers: list[Callable[[BrokerSettings], None]] = []
-        # (dynamic configs, the result): each follower at the start would parse them all again.
+        # This caches (dynamic configs, resulting settings), so that the configs are not parsed
+        # again for each callback at startup.
         self._last: tuple[object, BrokerSettings] | None = None
 
     def follow(self, reconfigure: Callable[[BrokerSettings], None]) -> None:
-        """Call `reconfigure` with the settings in effect, now and whenever they have changed."""
+        """Call `reconfigure` with the effective settings now, and again whenever they change."""
         self._followers.append(reconfigure)
         reconfigure(self._current())
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow one committed change of the metadata."""
+        """Notify the callbacks if a committed metadata change affects this broker's configs."""
         names = ("", str(self._own.node_id))
         if any((BROKER_RESOURCE, name) in delta.changed_configs for name in names):
             settings = self._current()

@@ -1,8 +1,8 @@
-"""Listeners that are added, moved and removed while the broker runs (Kafka: DynamicListenerConfig).
+"""Adds, moves and removes listeners while the broker runs, like Kafka's DynamicListenerConfig.
 
-New ports open first. Then the broker registers its new addresses, and what clients and other nodes
-were told before is closed once the metadata no longer names it. Kafka's brokers open and close
-ports, too, but tell nobody before their next start, and never move a listener.
+The broker first opens the new ports and then registers its new addresses. It closes the old ports
+once the metadata no longer lists them. Kafka's brokers also open and close ports dynamically, but
+they advertise the change only after a restart and cannot move a listener.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ logger = logging.getLogger("minikafka.broker")
 
 
 class DynamicListeners:
-    """Brings the clients' `listeners` in line with the settings in effect, one change at a time."""
+    """Keeps the client listeners in line with the effective settings, one change at a time."""
 
     def __init__(
         self, listeners: Listeners, lifecycle: BrokerLifecycleManager, scope: Scope
@@ -36,14 +36,14 @@ class DynamicListeners:
         self._task: asyncio.Task[None] | None = None
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Begin to follow these settings."""
+        """Start applying the listener configuration in `settings` in the background."""
         self._wanted = {listener.name: listener for listener in settings.broker_listeners()}
         differs = self._wanted != self._listeners.configured or self._listeners.outdated()
         if self._task is None and differs:
             self._task = self._scope.spawn(self._follow(), "change listeners")
 
     async def settled(self) -> None:
-        """Wait until the last change is done."""
+        """Wait until all pending listener changes have been applied."""
         if self._task is not None:
             await asyncio.wait((self._task,))
 
@@ -65,7 +65,7 @@ class DynamicListeners:
                 former.security_protocol != listener.security_protocol
                 or name in listeners.outdated()
             ):
-                listeners.remove(name)  # whether the new one opens or not
+                listeners.remove(name)  # Close the old listener even if the new one fails to open.
             if listeners.configured.get(name) != listener:
                 former_ports += await self._open(listener)
         removed = [name for name in listeners.configured if name not in wanted]
@@ -79,12 +79,13 @@ class DynamicListeners:
             logger.info("the listener %s is closed", name)
 
     async def _open(self, listener: Listener) -> list[tuple[str, int]]:
-        """Listen there. The port that the listener had is returned, to be closed later."""
+        """Open `listener`, and return its previous ports, which the caller must close later."""
         listeners = self._listeners
         former = listeners.configured.get(listener.name)
         ports = [(name, port) for name, _, port in listeners.addresses if name == listener.name]
         if former is not None and former.port == listener.port != 0:
-            listeners.close_port(*ports.pop())  # it cannot be had twice, on other addresses either
+            # The same port cannot be bound twice, even with a different address.
+            listeners.close_port(*ports.pop())
         try:
             await listeners.open(listener)
         except (OSError, SecurityConfigError) as error:

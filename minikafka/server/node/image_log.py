@@ -1,6 +1,7 @@
-"""What the metadata change for a broker, in the log of a node that has not decided it.
+"""Logs metadata changes on a broker that is not the active controller.
 
-Why, and who has asked, is known to the active controller alone (`controller_server.change_log`).
+Only the active controller knows why a change was made and who requested it (see
+`controller_runtime.change_log`).
 """
 
 import logging
@@ -14,7 +15,7 @@ _PARTITIONS_NAMED = 10
 
 
 def log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None:
-    """Topics that come and go, brokers, and the partitions that have a replica on this node."""
+    """Log created and deleted topics, broker state changes, and changes to local partitions."""
     if not logger.isEnabledFor(logging.INFO):
         return
     for name in delta.deleted_topics:

@@ -1,7 +1,8 @@
-"""The variables by which the images apache/kafka and confluentinc/cp-kafka name stores.
+"""Supports the key store variables of the apache/kafka and confluentinc/cp-kafka images.
 
-`KAFKA_SSL_KEYSTORE_FILENAME` names a file in /etc/kafka/secrets, `KAFKA_SSL_KEYSTORE_CREDENTIALS`
-one that holds its password, and so on. In the images a script makes settings of them.
+For example, `KAFKA_SSL_KEYSTORE_FILENAME` names a file in /etc/kafka/secrets, and
+`KAFKA_SSL_KEYSTORE_CREDENTIALS` names a file that holds its password. In those container images, a
+script converts the variables to settings.
 """
 
 import os
@@ -15,11 +16,12 @@ SECRETS: Final = "/etc/kafka/secrets"
 
 
 def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[str, str]:
-    """The settings that these variables stand for. Raises OSError, TextFileError.
+    """Return the settings that the key store and trust store variables define.
 
-    The script reads them only if an advertised listener is called `…SSL`, and those of the trust
-    store only if clients are asked for certificates. Where it would not, they fill in what no
-    other variable says, if their file is there.
+    The images' script reads the variables only if an advertised listener's name ends in `SSL`, and
+    reads the trust store variables only if client certificates are requested. In other cases, this
+    function uses a variable only if its file exists and no other variable sets the same key. Raises
+    `OSError` or `TextFileError` if a password file cannot be read.
     """
     has_tls = "SSL://" in environ.get("KAFKA_ADVERTISED_LISTENERS", "")
     asks_clients = environ.get("KAFKA_SSL_CLIENT_AUTH") in ("required", "requested")
@@ -35,6 +37,6 @@ def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[
 
 
 def _path(directory: str, name: str) -> str:
-    """Outside a container a whole path is of more use."""
+    """Return the path of a secret file. Absolute names are allowed, for use outside containers."""
     within = f"{directory}/{name}"
     return name if name.startswith("/") and not os.access(within, os.F_OK) else within

@@ -1,14 +1,14 @@
 """A broker's registration, heartbeats and controlled shutdown (Kafka's BrokerLifecycleManager).
 
-A process registers under an incarnation id of its own and gets a broker epoch. It starts fenced,
-asks to stay so until it has applied the metadata up to its own registration, and is unfenced by the
-first heartbeat that says it is ready. When the controller no longer knows it, it registers again.
-Stopping is a heartbeat that wants to shut down, repeated until the controller has moved the
-leaderships away and tells the broker to shut down (KIP-631).
+Each process registers with a new incarnation id and receives a broker epoch. The broker starts
+fenced, and a heartbeat unfences it once it has applied the metadata up to its own registration. If
+the controller no longer knows the broker, the broker registers again.
 
-The controller waits for that until all other brokers have applied the new leaders. Kafka's brokers
-report what they have applied with their next heartbeat, up to two seconds later; a broker here
-sends one at once when it sees another in controlled shutdown.
+To shut down, the broker repeats a shutdown heartbeat until the controller has moved its leaderships
+away and allows it to stop (KIP-631). The controller first waits until all other brokers have
+applied the new leaders. Kafka's brokers report that with their next regular heartbeat, up to two
+seconds later. A minikafka broker sends a heartbeat as soon as it sees another broker in controlled
+shutdown.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ _REGISTER_RETRY_S = 0.5
 _UNFENCE_RETRY_S = 0.01
 _SHUTDOWN_RETRY_S = 0.05
 _FIRST_SHUTDOWN_TIMEOUT_S = 0.25
-"""How long to wait for the first answer before checking whether there can be a controller."""
+"""The time to wait for the first response before checking whether a controller can be elected."""
 
-# Errors that retrying cannot change. All others pass: the session of a former process, a change of
-# controllers, a full disk of the controller.
+# Retrying cannot fix these errors. All other errors are temporary, such as the unexpired session of
+# a previous process, a controller failover, or a full disk on the controller.
 _FATAL = (
     ErrorCode.INCONSISTENT_CLUSTER_ID,
     ErrorCode.INVALID_REGISTRATION,
@@ -63,7 +63,10 @@ _UNKNOWN_TO_CONTROLLER = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_
 
 
 class BrokerLifecycleManager:
-    """Registration and heartbeats of one process. `broker_epoch` is -1 until it is registered."""
+    """Registers this broker process and sends its heartbeats.
+
+    `broker_epoch` is -1 until the broker is registered.
+    """
 
     def __init__(
         self,
@@ -97,11 +100,10 @@ class BrokerLifecycleManager:
     # -- registration ------------------------------------------------------------------------------
 
     async def register(self, endpoints: Sequence[Endpoint]) -> None:
-        """Register with the advertised listeners, trying again while another process has the id,
-        and wait until the metadata here has the registration, and so all that was before it.
+        """Register the broker, and wait until the local metadata includes the registration.
 
-        KafkaError when the controller refuses for good, or for longer than
-        `initial.broker.registration.timeout.ms`.
+        Registration is retried while another process holds the broker id. Raises `KafkaError` on a
+        fatal error or after `initial.broker.registration.timeout.ms`.
         """
         self._listeners = _as_listeners(endpoints)
         try:
@@ -120,7 +122,7 @@ class BrokerLifecycleManager:
             self._applied.clear()
 
     async def advertise(self, endpoints: Sequence[Endpoint]) -> None:
-        """Register other listeners for the same process, and wait until the metadata has them."""
+        """Register new endpoints for this process, and wait until the local metadata has them."""
         self._listeners = _as_listeners(endpoints)
         await self._until_registered()
         wanted = {(each.name, each.host, each.port) for each in self._listeners}
@@ -165,9 +167,11 @@ class BrokerLifecycleManager:
         self.broker_epoch = response.broker_epoch
 
     async def unfence(self) -> None:
-        """Say that this broker is ready until the controller agrees, then keep its session.
+        """Send heartbeats until the controller unfences the broker, then continue in the
+        background.
 
-        KafkaError when no log directory is left: the controller will never agree.
+        Raises `KafkaError` if all log directories are offline, because the broker would stay
+        fenced.
         """
         while True:
             try:
@@ -188,19 +192,21 @@ class BrokerLifecycleManager:
     # -- heartbeats --------------------------------------------------------------------------------
 
     def send_heartbeat_now(self) -> None:
-        """Report something new to the controller without waiting for the next heartbeat."""
+        """Send a heartbeat immediately instead of waiting for the next interval."""
         self._heartbeat_now.set()
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow one committed change of the metadata."""
+        """React to a committed metadata change, sending a heartbeat early if the controller needs
+        it.
+        """
         self._applied.set()
         for broker_id in delta.changed_brokers:
             broker = image.brokers.get(broker_id)
             if broker_id == self._settings.node_id:
                 if broker is None or broker.fenced:
-                    self.send_heartbeat_now()  # the controller takes this broker for dead
+                    self.send_heartbeat_now()  # The controller considers this broker dead.
             elif broker is not None and broker.in_controlled_shutdown:
-                self.send_heartbeat_now()  # it waits until this broker has applied that
+                self.send_heartbeat_now()  # The other broker is waiting for this one to catch up.
 
     @property
     def _interval_s(self) -> float:
@@ -215,7 +221,8 @@ class BrokerLifecycleManager:
             try:
                 answer = await self._heartbeat()
                 if answer.is_fenced:
-                    # Fenced after a network failure, or registered again: repeat until caught up.
+                    # The broker was fenced after a network failure, or has just registered again.
+                    # Keep sending heartbeats until it has caught up.
                     await asyncio.sleep(_SHUTDOWN_RETRY_S)
                     self.send_heartbeat_now()
             except KafkaError as error:
@@ -236,10 +243,10 @@ class BrokerLifecycleManager:
     async def shut_down(
         self, timeout_s: float, *, may_have_majority: Callable[[], Awaitable[bool]]
     ) -> None:
-        """Have the controller move the leaderships away.
+        """Perform a controlled shutdown, in which the controller moves the leaderships away.
 
-        Gives up after `timeout_s`, and as soon as no controller can be elected any more: when a
-        whole cluster is stopped, the last brokers have nobody to hand anything to.
+        The broker gives up after `timeout_s`, or as soon as no controller can be elected. The
+        latter happens to the last brokers when a whole cluster is stopped.
         """
         if self.broker_epoch < 0:
             return
@@ -260,7 +267,7 @@ class BrokerLifecycleManager:
             logger.warning("no controlled shutdown: no answer in %s s", timeout_s)
 
     async def _may_shut_down(self, answer_timeout_s: float) -> bool:
-        """Whether the controller lets this broker shut down; False without an answer, too."""
+        """Send a shutdown heartbeat, and return whether the controller allowed it in time."""
         with suppress(TimeoutError):
             async with asyncio.timeout(answer_timeout_s):
                 return (await self._heartbeat(want_shut_down=True)).should_shut_down

@@ -1,11 +1,12 @@
-"""The log directories of this node and the replicas in them: opened, kept in order, closed.
+"""Opens, maintains and closes this node's log directories and the replicas in them.
 
-A directory is locked from `open` to the end. Its failure takes its replicas offline; the node goes
-on while another directory is left, and the one that fails is not the metadata log's.
+Each directory is locked from `open` until shutdown. When a directory fails, its replicas go
+offline. The node keeps running unless that was the last directory or the one with the metadata log.
 
-An empty directory beside others that are not is a new one, or the mount point of a disk that is not
-there. It is offline, and stays empty, if the metadata have replicas of this broker in a directory
-that is missing. So nothing is written below a mount point, to be hidden when the disk is back.
+An empty directory next to formatted directories is either new or the mount point of a missing disk.
+If the metadata places replicas of this broker in a missing directory, the empty directory stays
+offline and unformatted. This avoids writing data below a mount point, where it would be hidden when
+the disk is mounted again.
 """
 
 from __future__ import annotations
@@ -39,9 +40,10 @@ _LOG = logging.getLogger("minikafka.storage")
 
 
 class LogDirectories:
-    """Owns the open directories and, once loaded, their replicas and background tasks: flushing,
-    retention, cleaning. `on_fatal` is called for a failure that ends the node, `on_offline` when a
-    directory has failed that it can do without.
+    """Owns the log directories, their replicas, and the flush, retention and cleaner tasks.
+
+    `on_fatal` is called for a failure that must stop the node. `on_offline` is called when a
+    directory fails but the node can continue.
     """
 
     def __init__(
@@ -76,13 +78,13 @@ class LogDirectories:
 
     @property
     def replicas(self) -> ReplicaManager | None:
-        """Once loaded, until they are closed."""
+        """The replica manager, or None before `load` and after `close`."""
         return self._replicas
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle --------------------------------------------------------------------------------
 
     def open(self, storage: Storage) -> None:
-        """Lock the directories. LogDirectoryError, OSError."""
+        """Open and lock the formatted directories. Raises `LogDirectoryError` or `OSError`."""
         self._metadata_directory = storage.metadata_directory
         self._unformatted = storage.unformatted
         for path in storage.directory_ids:
@@ -95,8 +97,8 @@ class LogDirectories:
         self._directories.append(directory)
 
     def _open_new(self, image: MetadataImage) -> None:
-        """Format and open the empty directories, unless one of them may belong to a disk that is
-        not mounted.
+        """Format and open the empty directories, unless one may be the mount point of a missing
+        disk.
         """
         if not self._unformatted:
             return
@@ -121,9 +123,9 @@ class LogDirectories:
                 self._open(path, meta.cluster_id)
 
     def load(self, image: MetadataImage) -> ReplicaManager:
-        """Open the logs of the replicas that the metadata puts here; flushing begins.
+        """Open the logs of the replicas that are assigned to this broker, and start the flusher.
 
-        StorageError when the directory of the metadata log has failed meanwhile.
+        Raises `StorageError` if the directory of the metadata log has failed.
         """
         self._open_new(image)
         replicas = ReplicaManager(
@@ -151,7 +153,7 @@ class LogDirectories:
         return replicas
 
     def start_background_tasks(self, dynamic_config: DynamicBrokerConfig) -> None:
-        """Begin retention, checkpoints and cleaning."""
+        """Start the retention, checkpoint and log cleaner tasks."""
         replicas = self._replicas
         assert replicas is not None, "they are loaded first"
         self._maintenance = Maintenance(
@@ -175,7 +177,7 @@ class LogDirectories:
         self._cleaner.start()
 
     async def stop_background_tasks(self) -> None:
-        """Stop retention and cleaning; directories that fail from now on are not reported."""
+        """Stop retention and log cleaning. Later directory failures are no longer reported."""
         self._is_ending = True
         if self._maintenance is not None:
             self._maintenance.stop()
@@ -183,7 +185,7 @@ class LogDirectories:
             await self._cleaner.stop()
 
     async def close(self, broker_epoch: int) -> None:
-        """Close the logs and mark what was left clean; nothing if they were never loaded."""
+        """Close the logs and write the clean shutdown markers, if the logs were ever loaded."""
         replicas, self._replicas = self._replicas, None
         if replicas is not None:
             await replicas.close(broker_epoch)
@@ -198,18 +200,18 @@ class LogDirectories:
     # -- the directories --------------------------------------------------------------------------
 
     def previous_broker_epoch(self) -> int:
-        """The epoch of the clean stop before, -1 unless every directory was left clean."""
+        """Return the broker epoch of the last shutdown, or -1 unless all directories were clean."""
         epochs = {directory.previous_broker_epoch for directory in self._directories}
         return epochs.pop() if len(epochs) == 1 else -1
 
     def online_directory_ids(self) -> list[UUID]:
-        """Of the directories that take reads and writes."""
+        """Return the ids of the log directories that are online."""
         replicas = self._replicas
         online = self._directories if replicas is None else replicas.log_manager.online_directories
         return [found for found in (d.meta.directory_id for d in online) if found is not None]
 
     def cordoned_directory_ids(self) -> list[UUID]:
-        """Of the directories that get no new replicas."""
+        """Return the ids of the online log directories that accept no new replicas."""
         if self._replicas is None:
             return []
         logs = self._replicas.log_manager
@@ -218,7 +220,7 @@ class LogDirectories:
 
     def _directory_offline(self, directory: LogDirectory, error: OSError) -> None:
         if self._replicas is None or self._is_ending:
-            return  # while its logs are opened, `load` looks at what is left
+            return  # During startup, `load` checks which directories are still online.
         if not self._replicas.log_manager.online_directories:
             self._on_fatal(StorageError(f"{directory.path}: no log directory is left: {error}"))
         elif directory.path == self._metadata_directory:

@@ -1,6 +1,7 @@
-"""How a node's log looks and where it goes (docs/logging.md).
+"""Formats and writes a node's log output (see docs/logging.md).
 
-Every line passes here, so no caller has to escape a name or to hold back a flood.
+Every log line passes through this module, which escapes control characters and limits the rate of
+repeated messages, so callers do not have to.
 """
 
 from __future__ import annotations
@@ -24,20 +25,20 @@ LINES_PER_KIND: Final = 200
 _LINES_PER_KIND_OF: Final = {
     "minikafka.changes": 1000,
     "minikafka.authorizer": 1000,
-    "minikafka.log": 10_000,  # damage, and what recovery has cut
+    "minikafka.log": 10_000,  # This logger reports corruption and truncation during recovery.
 }
 LINES_PER_REASON: Final = 10
-"""Of lines about connections that differ in nothing but numbers."""
+"""The limit per window for connection messages that differ only in their numbers."""
 _OF_CONNECTIONS: Final = "minikafka.network"
 _NUMBERS: Final = re.compile(r"\d+")
 _MESSAGE_LENGTH_MAX: Final = 4000
 
 
 def set_up_logging(level: str, line_format: str) -> None:
-    """Send the log to stderr, as "text" or "json"; what is queued is written at the exit."""
+    """Send log output to stderr in "text" or "json" format. Queued lines are flushed at exit."""
     logging.addLevelName(logging.WARNING, "WARN")
     handler: logging.Handler = logging.NullHandler()
-    if sys.stderr is not None:  # else descriptor 2 may be any file's by now
+    if sys.stderr is not None:  # If stderr was closed, descriptor 2 may now belong to another file.
         handler = LogOutput(LineWriter(sys.stderr.fileno()), sys.stderr.encoding)
         handler.setFormatter(JsonFormatter() if line_format == "json" else TextFormatter())
     root = logging.getLogger()
@@ -48,7 +49,7 @@ def set_up_logging(level: str, line_format: str) -> None:
 
 
 def say(stream: TextIO | None, text: str) -> None:
-    """A message of the command, behind what has been logged; nobody need be reading either."""
+    """Print a line after flushing the log, without blocking for long if nobody reads the stream."""
     if stream is not None:
         for handler in logging.getLogger().handlers:
             handler.flush()
@@ -58,7 +59,10 @@ def say(stream: TextIO | None, text: str) -> None:
 
 
 class TextFormatter(logging.Formatter):
-    """Kafka's `[time] LEVEL text (logger)` with the time zone; a traceback follows, indented."""
+    """Formats records as in Kafka, `[time] LEVEL text (logger)`, but includes the time zone.
+
+    A traceback follows on indented lines.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         time = _local_time(record).replace("T", " ").replace(".", ",")
@@ -69,7 +73,7 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """One object in ASCII: time, level, logger, message, and perhaps exception."""
+    """Formats each record as ASCII JSON with time, level, logger, message and any exception."""
 
     def format(self, record: logging.LogRecord) -> str:
         import json
@@ -78,7 +82,8 @@ class JsonFormatter(logging.Formatter):
             "time": _local_time(record),
             "level": record.levelname,
             "logger": record.name,
-            "message": printable(_message(record)),  # `jq -r` brings it to a terminal
+            # `jq -r` would print control characters unescaped.
+            "message": printable(_message(record)),
         }
         if record.exc_info:
             lines = self.formatException(record.exc_info).split("\n")
@@ -92,15 +97,19 @@ def _local_time(record: logging.LogRecord) -> str:
 
 
 def _message(record: logging.LogRecord) -> str:
-    """A long one loses its middle, where the names are: its end tells what has happened."""
+    """Return the record's message, shortened in the middle if it is too long.
+
+    Long names usually appear in the middle, while the end says what happened.
+    """
     text, half = record.getMessage(), _MESSAGE_LENGTH_MAX // 2
     return text if len(text) <= _MESSAGE_LENGTH_MAX else f"{text[:half]}[...]{text[-half:]}"
 
 
 class LogOutput(logging.Handler):
-    """Writes a limited number of lines of each kind in a window, and then how many it has left out.
+    """A log handler that limits how many lines of each kind are written per time window.
 
-    Lines are of one kind if they have the same template. Who asks for DEBUG gets them all.
+    Lines are of the same kind if they have the same format string. After each window, the handler
+    reports how many lines it suppressed. Nothing is suppressed at the DEBUG level.
     """
 
     def __init__(self, writer: LineWriter, encoding: str) -> None:
@@ -121,18 +130,19 @@ class LogOutput(logging.Handler):
         try:
             if logging.getLogger(record.name).isEnabledFor(logging.DEBUG) or self._admit(record):
                 self._write(record)
-        except (TypeError, ValueError):  # arguments that do not fit their template
+        except (TypeError, ValueError):  # The arguments do not match the format string.
             self._write(_own_line("a line cannot be made of %r", record.msg))
 
     def flush(self) -> None:
-        """Say what is still untold, and give the reader a moment."""
+        """Report suppressed and dropped lines, and wait briefly for the output to be written."""
         self._writer.flush()
         self._tell_left_out()
         self._tell_dropped()
         self._writer.flush()
 
     def _admit(self, record: logging.LogRecord) -> bool:
-        # Without arguments there is no template: asyncio's lines, for example.
+        # A message without arguments, such as one from asyncio, has no format string, so it is
+        # grouped by its text without digits.
         kind = str(record.msg) if record.args else _NUMBERS.sub("", str(record.msg))[:80]
         limits = {kind: _LINES_PER_KIND_OF.get(record.name, LINES_PER_KIND)}
         if record.name.startswith(_OF_CONNECTIONS):
@@ -169,14 +179,16 @@ class LogOutput(logging.Handler):
         if count:
             line = _own_line("%d lines were dropped: the log was not read, or had no room", count)
             is_told = self._writer.write(self._encoded(line))
-            self._told_dropped_count += count if is_told else 1  # itself it does not count
+            # A dropped notice does not count as a dropped line.
+            self._told_dropped_count += count if is_told else 1
 
     def _encoded(self, record: logging.LogRecord) -> bytes:
         return f"{self.format(record)}\n".encode(self._encoding, "backslashreplace")
 
 
 def _call_later(delay_s: float, callback: Callable[[], None]) -> None:
-    with suppress(RuntimeError):  # without a loop the next line or the exit tells
+    # Without an event loop, the report waits for the next line or the exit.
+    with suppress(RuntimeError):
         asyncio.get_running_loop().call_later(delay_s, callback)
 
 

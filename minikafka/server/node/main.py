@@ -1,4 +1,4 @@
-"""Where a broker's process begins: it prepares the interpreter, then imports and runs `command`."""
+"""The entry point of `minikafka-broker`, which tunes the interpreter before importing `command`."""
 
 import gc
 import sys
@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 
 def main(words: Sequence[str] | None = None) -> int:
-    """Runs a broker until it is told to stop; returns the exit code."""
-    # A start makes little garbage; `process` switches the collector on afterwards.
+    """Run a node until it stops, and return the exit status."""
+    # Startup creates little garbage, so the collector stays off until `process` enables it.
     gc.disable()
     from minikafka.server.node.command import run_command
 

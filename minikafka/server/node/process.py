@@ -1,8 +1,8 @@
-"""A broker as a process: its event loop, its signals, its end.
+"""Runs a node as a process, and manages its event loop, signals and exit status.
 
-SIGTERM, SIGINT and SIGHUP stop it cleanly (a start that is still under way is given up); a SIGTERM
-or SIGINT a moment later ends the process at once. What the operating system is asked for once in
-the life of a process is set here.
+SIGTERM, SIGINT and SIGHUP trigger a graceful shutdown, or cancel a startup in progress. A second
+SIGTERM or SIGINT exits immediately. This module also applies process-wide settings, such as the
+file descriptor limit.
 """
 
 import asyncio
@@ -35,17 +35,21 @@ from minikafka.server.settings.broker import BrokerSettings
 STOPPED, FAILED = 0, 1
 
 Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
-"""Makes the text for stdout from the clients' and the controller's addresses, `log.dirs`, and
-`host:port` of the metrics."""
+"""A function that builds the text to print on stdout when the node is ready.
 
-#: objects that must be made before the collector looks at them: what a broker makes for a request
-#: is gone with its answer, by reference counting alone. A pass over so many takes 2 to 3 ms.
+It receives the client addresses, the controller addresses, `log.dirs`, and the `host:port` of the
+metrics endpoint.
+"""
+
+#: The allocation threshold of the youngest garbage collector generation. It can be high because
+#: reference counting frees a request's objects. Collecting this many objects takes 2 to 3 ms.
 _YOUNG_OBJECTS = 20_000
 
-#: packages of which a broker imports nothing
+#: A broker never imports these packages.
 _NOT_BROKERS = ("minikafka.cli", "minikafka.experiments", "minikafka.sim", "minikafka.testing")
 
-#: `timeout`, some init processes and terminals send a signal twice, to the process and its group
+#: Signals within this interval count as one, because `timeout`, some init processes and terminals
+#: signal both the process and its group.
 _SAME_SIGNAL_S = 0.2
 
 _LOG = logging.getLogger("minikafka.broker")
@@ -58,16 +62,16 @@ def run_broker(
     announce: Announcement | None,
     parent: int | None,
 ) -> int:
-    """Runs one broker until a signal, a failure or the end of `parent`; returns the exit code."""
+    """Run a node until a signal, a failure or the exit of `parent`, and return the exit status."""
     raise_descriptor_limit()
-    # A terminal with `stty tostop` would stop a background job at its first line.
+    # With `stty tostop`, a terminal would suspend a background job when it first writes output.
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
     with asyncio.Runner(loop_factory=_loop_factory(settings)) as runner:
         return runner.run(_serve(settings, cluster_id, announce, parent))
 
 
 def _loop_factory(settings: BrokerSettings) -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """uvloop's where it is installed and wanted; None stands for asyncio's own."""
+    """Return uvloop's loop factory if enabled and installed, or None for asyncio's default."""
     if not settings.minikafka_uvloop_enable:
         return None
     try:
@@ -138,9 +142,10 @@ async def _start_and_stop(
 
 
 def _first_signal(parent: int | None) -> asyncio.Future[int]:
-    """Done with the number of the first stop signal; the second one ends the process.
+    """Install the signal handlers, and return a future for the number of the first stop signal.
 
-    But SIGHUP does not, which a closed terminal sends twice. The end of `parent` counts as one.
+    A second signal exits the process immediately, unless it is SIGHUP, which a closing terminal
+    sends twice. The exit of `parent` counts as a SIGHUP.
     """
     loop = asyncio.get_running_loop()
     first: asyncio.Future[int] = loop.create_future()
@@ -166,7 +171,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
 
 
 async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
-    """Whether the broker stands; False when a signal came first and the start was given up."""
+    """Start the node. Return False if a stop signal cancelled the startup."""
     starting = asyncio.get_running_loop().create_task(broker.start(), name="start")
     await asyncio.wait((starting, stop_signal), return_when=asyncio.FIRST_COMPLETED)
     if not starting.done():
@@ -180,7 +185,7 @@ async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
 def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement | None) -> None:
     warn_of_unauthenticated(broker.unauthenticated)
     _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
-    # In Kafka's words, for which test harnesses and container tools wait before they go on.
+    # These lines match Kafka's, because test harnesses and container tools wait for them.
     if settings.is_controller and broker.quorum is not None:
         for user, mechanism in broker.quorum.image.scram_credentials:
             _LOG.info(
@@ -202,7 +207,7 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
 
 
 def _tune_garbage_collector() -> None:
-    """What the start has made stays for good: the collector never needs to visit it."""
+    """Exclude the long-lived objects from startup from garbage collection, then enable it."""
     gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # a pass over the middle generation stays short
+    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # The 5 keeps middle-generation collections short.
     gc.enable()

@@ -1,6 +1,4 @@
-"""What a broker does for its replicas from its registration on: fetch from their leaders where it
-follows, propose who is in sync where it leads.
-"""
+"""Starts a registered broker's replication tasks."""
 
 from __future__ import annotations
 
@@ -14,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManager) -> None:
-    """Start both; they end with the scope of the services."""
+    """Start the ISR manager, the log directory mover and the fetchers in the services' scope."""
     replicas = services.replicas
     replicas.isr_manager.start(
         services.controller, lambda: lifecycle.broker_epoch, services.scope, services.random

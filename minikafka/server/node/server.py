@@ -1,4 +1,4 @@
-"""The broker of a node (Kafka's BrokerServer): from its registration to its controlled shutdown."""
+"""The broker role of a node, from registration to controlled shutdown (Kafka's BrokerServer)."""
 
 from __future__ import annotations
 
@@ -44,15 +44,15 @@ logger = logging.getLogger("minikafka.broker")
 
 DRAIN_TIMEOUT_S = 5.0
 SHUTDOWN_TIMEOUT_S = 5.0
-"""Container runtimes kill after ten seconds: a stop without a majority must be done by then."""
+"""The time limit for a controlled shutdown. Container runtimes send SIGKILL after ten seconds."""
 
 
 class StartError(Exception):
-    """The broker cannot start; the text is one line for the person who started it."""
+    """Raised when the node fails to start. The message is a single line for the operator."""
 
 
 class BrokerServer:
-    """Owns the clients' listeners and all that serves them, but not the logs and the quorum."""
+    """Owns the client listeners and the services behind them, but not the logs or the quorum."""
 
     def __init__(
         self,
@@ -97,17 +97,18 @@ class BrokerServer:
 
     @property
     def broker_epoch(self) -> int:
-        """-1 until the broker is registered."""
+        """The current broker epoch, or -1 until the broker is registered."""
         return self._lifecycle.broker_epoch
 
     def log_directory_failed(self) -> None:
-        """Tell the controller now which directories are left."""
+        """Send a heartbeat immediately to report the failed log directory to the controller."""
         self._lifecycle.send_heartbeat_now()
 
     async def start(self, failed: asyncio.Future[None], **of_node: Any) -> None:
-        """Start in the order of `broker.py`; `failed` is done when the node has failed meanwhile.
+        """Start the broker role, in the order described in `broker.py`.
 
-        `of_node` is what `NodeServices` takes. StartError, KafkaError, ListenError, OSError.
+        Startup is aborted if the `failed` future completes. `of_node` holds the arguments of
+        `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
         """
         quorum, lifecycle = self._quorum, self._lifecycle
         await self.listeners.take_ports(self._settings.broker_listeners())
@@ -164,7 +165,10 @@ class BrokerServer:
         self._logs.start_background_tasks(self._dynamic_config)
 
     async def stop(self, *, is_controlled: bool) -> None:
-        """Move the leaderships away if `is_controlled`; answer parked requests, take no more."""
+        """Stop serving clients, after a controlled shutdown if `is_controlled` is true.
+
+        Delayed requests are completed before the connections close.
+        """
         if is_controlled and self._settings.controlled_shutdown_enable:
             self._status.enter(Phase.HANDING_OVER)
             try:
@@ -202,7 +206,7 @@ class BrokerServer:
 
 
 def _name_features_to_raise(image: MetadataImage) -> None:
-    """A cluster keeps its levels when its software is newer; that there is more should be known."""
+    """Log the upgrade command if this version supports higher feature levels than are in use."""
     levels = levels_to_raise(image.features)
     if levels:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())
@@ -218,8 +222,8 @@ def _replica_started(coordinators: CoordinatorRuntime[Any], partition: Partition
 
 
 async def unless_failed(failed: asyncio.Future[None], work: Coroutine[Any, Any, None]) -> None:
-    """Await a part of the start, which may never end if the node fails: then StartError."""
-    scope = Scope("start", lambda name, error: None)  # whoever awaits it is told
+    """Await a startup step, but raise `StartError` if the node fails before the step finishes."""
+    scope = Scope("start", lambda name, error: None)  # Errors propagate through `await task` below.
     task = scope.spawn(work, "wait")
     try:
         await asyncio.wait((task, failed), return_when=asyncio.FIRST_COMPLETED)

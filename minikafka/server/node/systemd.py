@@ -1,4 +1,4 @@
-"""Keeps systemd informed of a node that it has started with `Type=notify`."""
+"""Reports a node's status to systemd when it runs as a `Type=notify` service."""
 
 import os
 from collections.abc import Iterator
@@ -11,14 +11,18 @@ from minikafka.server.metrics.status import NodeStatus, Phase
 
 @contextmanager
 def notifying_systemd(status: NodeStatus) -> Iterator[None]:
-    """Tell it of each phase during the body. The environment has `NOTIFY_SOCKET`."""
+    """Report each phase change to systemd within the context. Requires `NOTIFY_SOCKET`."""
     with closing(SystemdNotifier(os.environ)) as notifier:
         status.watchers.append(partial(_tell, notifier))
         yield
 
 
 def _tell(notifier: SystemdNotifier, phase: Phase) -> None:
-    """Only work on the disk at the start is given more time: all else ends by itself, or hangs."""
+    """Report one phase to systemd.
+
+    Only startup phases that do disk work extend systemd's timeout. Any other phase that takes long
+    is stuck.
+    """
     if phase is Phase.RUNNING:
         notifier.ready(phase.text)
     elif phase in (Phase.HANDING_OVER, Phase.CLOSING):

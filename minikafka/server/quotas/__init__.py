@@ -1,6 +1,6 @@
-"""Quotas of clients (KIP-13, KIP-55, KIP-124, KIP-599): whose apply, and how long to wait.
+"""Finds client quotas and computes throttle times (KIP-13, KIP-55, KIP-124, KIP-599).
 
-`lookup` finds a client's quota in the metadata, `rates` measure, `meters` keep a rate for each
-client, `mutations` is what the controller asks. Time is an argument; `dispatch.throttling` applies
-the result to connections.
+`lookup` finds a client's quota in the metadata, `rates` measures usage, and `meters` keeps a meter
+for each client. `mutations` implements the controller's partition mutation quota. The current time
+is always passed as an argument. `dispatch.throttling` applies the results to connections.
 """

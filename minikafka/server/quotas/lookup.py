@@ -1,4 +1,4 @@
-"""Which quota applies to a client, and with whom it is shared."""
+"""Finds the quota that applies to a client, and the group of clients that shares it."""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
@@ -10,24 +10,24 @@ CONSUMER_BYTE_RATE: Final = "consumer_byte_rate"
 REQUEST_PERCENTAGE: Final = "request_percentage"
 CONTROLLER_MUTATION_RATE: Final = "controller_mutation_rate"
 _CLIENT_ID_MAX: Final = 256
-"""Clients choose their ids, so only this much of one is kept in memory."""
+"""The length to which client ids are truncated, because clients can send arbitrarily long ids."""
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
 Sharers = tuple[str | None, str | None]
-"""(user, client id) of the clients that count together; None stands for any."""
+"""The (user, client id) of the clients that share a quota. None matches any value."""
 
 
 class Quota(NamedTuple):
-    """`limit` is per second."""
+    """A limit per second, and the clients that share it."""
 
     limit: float
     sharers: Sharers
 
 
 def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | None:
-    """The most specific entity that has `key` decides, in Kafka's order.
+    """Return the most specific quota for `key`, using Kafka's order of precedence, or None.
 
-    A default (a name of None) gives each user or client id a quota of its own.
+    A default entity, whose name is None, gives each user or client id a separate quota.
     """
     own, default = ("client-id", client_id), ("client-id", None)
     named, unnamed = ("user", user), ("user", None)

@@ -1,4 +1,4 @@
-"""The rates of all clients for one kind of quota (Kafka: ClientQuotaManager)."""
+"""Tracks the usage of all clients for one type of quota, like Kafka's ClientQuotaManager."""
 
 from collections import OrderedDict
 from collections.abc import Callable
@@ -10,11 +10,11 @@ from minikafka.server.quotas.rates import Rate, TokenBucket, Window
 M = TypeVar("M", Rate, TokenBucket)
 
 METERS_MAX: Final = 20_000
-"""Beyond so many, the client that has been quiet for longest begins anew."""
+"""The maximum number of meters. Beyond it, the least recently used meter is discarded."""
 
 
 class Meters(Generic[M]):
-    """Owns a meter for each set of clients that has used the quota named `key` lately."""
+    """Keeps a meter for each group of clients that has recently used the quota named `key`."""
 
     __slots__ = ("_key", "_meters", "_new_meter", "window")
 
@@ -22,17 +22,17 @@ class Meters(Generic[M]):
         self.window = window
         self._key = key
         self._new_meter: Callable[[Window], M] = new_meter
-        self._meters: OrderedDict[Sharers, M] = OrderedDict()  # the least recently used first
+        self._meters: OrderedDict[Sharers, M] = OrderedDict()  # Least recently used first.
 
     def __len__(self) -> int:
         return len(self._meters)
 
     def clear(self) -> None:
-        """Everybody begins anew."""
+        """Discard the recorded usage of all clients."""
         self._meters.clear()
 
     def of(self, quotas: Quotas, user: str, client_id: str, now_ms: int) -> tuple[M, float] | None:
-        """A client's meter and its limit per second; None if it has no such quota."""
+        """Return a client's meter and its limit per second, or None if the client has no quota."""
         quota = find_quota(quotas, self._key, user, client_id)
         if quota is None:
             return None

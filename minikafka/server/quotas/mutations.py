@@ -1,4 +1,4 @@
-"""How many partitions a request may create and delete: `controller_mutation_rate` (KIP-599)."""
+"""Enforces `controller_mutation_rate`, which limits partition creation and deletion (KIP-599)."""
 
 from typing import Final
 
@@ -11,12 +11,14 @@ STRICT_SINCE: Final[dict[int, int]] = {
     ApiKey.DELETE_TOPICS: 5,
     ApiKey.CREATE_PARTITIONS: 3,
 }
-"""The APIs that are charged, and the version from which their clients know the error."""
+"""Maps each API with a mutation quota to its first version with `THROTTLING_QUOTA_EXCEEDED`."""
 
 
 class MutationQuota:
-    """Of one request. A strict one refuses while the bucket is overdrawn; another is only told
-    to wait.
+    """The mutation quota for one request.
+
+    A strict quota rejects changes while the token bucket is overdrawn. A non-strict quota accepts
+    them and only throttles the client.
     """
 
     __slots__ = ("_bucket", "_is_strict", "_limit", "_must_wait", "_now_ms")
@@ -29,7 +31,10 @@ class MutationQuota:
         self._must_wait = False
 
     def charge(self, partition_count: int) -> None:
-        """For one topic that is about to be changed. Raises KafkaError 89."""
+        """Charge the partitions of one topic that is about to be changed.
+
+        Raises `THROTTLING_QUOTA_EXCEEDED` if the quota is strict and already exceeded.
+        """
         if self._is_strict and self._bucket.throttle_time_ms(self._limit, self._now_ms):
             self._must_wait = True
             raise KafkaError(
@@ -39,5 +44,8 @@ class MutationQuota:
         self._must_wait |= not self._is_strict
 
     def throttle_time_ms(self, now_ms: int) -> int:
-        """For the response. A strict request that only overdraws the bucket need not wait."""
+        """Return the throttle time for the response.
+
+        A strict quota throttles only if it rejected.
+        """
         return self._bucket.throttle_time_ms(self._limit, now_ms) if self._must_wait else 0

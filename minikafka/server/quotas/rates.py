@@ -1,4 +1,4 @@
-"""What a client has used lately, measured as by Kafka's `Rate` and `TokenBucket`."""
+"""Measures a client's recent usage in the same way as Kafka's `Rate` and `TokenBucket`."""
 
 from collections import deque
 from dataclasses import dataclass
@@ -8,19 +8,19 @@ _THROTTLE_MAX_MS: Final = 2**31 - 1
 
 
 class Window(NamedTuple):
-    """The time that a rate looks back."""
+    """The time window over which a rate is measured, as a number of samples of equal length."""
 
     sample_count: int
     sample_ms: int
 
     @property
     def whole_ms(self) -> int:
-        """All samples."""
+        """The total duration of the window."""
         return self.sample_count * self.sample_ms
 
     @property
     def least_ms(self) -> int:
-        """All but the running sample: so much of a quota is free after a quiet time."""
+        """The window's duration without the current sample, which limits the size of a burst."""
         return self.whole_ms - self.sample_ms
 
 
@@ -32,7 +32,7 @@ class _Sample:
 
 
 class Rate:
-    """An amount per second. A sample is forgotten a whole window after its last event."""
+    """Measures an amount per second. A sample expires one full window after its last event."""
 
     __slots__ = ("_samples", "_window")
 
@@ -41,7 +41,7 @@ class Rate:
         self._samples: deque[_Sample] = deque(maxlen=window.sample_count + 1)
 
     def record(self, amount: float, now_ms: int) -> None:
-        """So much more has been used."""
+        """Add `amount` to the usage in the current sample."""
         samples = self._samples
         if not samples or now_ms - samples[-1].began_ms >= self._window.sample_ms:
             samples.append(_Sample(now_ms, now_ms, 0))
@@ -49,14 +49,17 @@ class Rate:
         samples[-1].last_ms = now_ms
 
     def is_fresh(self, now_ms: int) -> bool:
-        """Whether nothing that was used still counts."""
+        """Discard expired samples, and return whether no recorded usage remains."""
         samples = self._samples
         while samples and now_ms - samples[0].last_ms >= self._window.whole_ms:
             samples.popleft()
         return not samples
 
     def throttle_time_ms(self, limit: float, now_ms: int, more: float = 0) -> int:
-        """How much longer it should have taken at `limit`, with `more` that is not recorded."""
+        """Return the delay that brings the measured rate down to `limit`.
+
+        `more` is additional usage to include without recording it.
+        """
         count, sample_ms = self._window
         elapsed_ms = 0 if self.is_fresh(now_ms) else now_ms - self._samples[0].began_ms
         elapsed_ms += max(count - 1 - elapsed_ms // sample_ms, 0) * sample_ms
@@ -65,7 +68,7 @@ class Rate:
 
 
 class TokenBucket:
-    """Holds a whole window's worth of a limit, and may be overdrawn."""
+    """A token bucket that holds one window's worth of quota and can be overdrawn."""
 
     __slots__ = ("_limit", "_spent", "_spent_at_ms", "_window")
 
@@ -76,16 +79,16 @@ class TokenBucket:
         self._spent_at_ms = 0
 
     def record(self, amount: float, limit: float, now_ms: int) -> None:
-        """Take tokens out."""
+        """Remove `amount` tokens from the bucket."""
         self._spent = self._missing(limit, now_ms) + amount
         self._limit, self._spent_at_ms = limit, now_ms
 
     def is_fresh(self, now_ms: int) -> bool:
-        """Whether it is full."""
+        """Return whether the bucket has refilled completely."""
         return not self._missing(self._limit, now_ms)
 
     def throttle_time_ms(self, limit: float, now_ms: int) -> int:
-        """How long it stays overdrawn."""
+        """Return the time until the bucket is no longer overdrawn."""
         return _bounded(1000 * self._missing(limit, now_ms) / limit - self._window.whole_ms)
 
     def _missing(self, limit: float, now_ms: int) -> float:

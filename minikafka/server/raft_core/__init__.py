@@ -1,15 +1,16 @@
-"""KRaft: replicates `__cluster_metadata-0` and elects its leader (KIP-595, 630, 853, 996). No I/O.
+"""The KRaft protocol as a state machine without I/O (KIP-595, KIP-630, KIP-853, KIP-996).
 
-`RaftNode` (`node.py`) takes one event at a time and returns effects, which its host carries out in
-the order persist, send, apply. Kafka's `KafkaRaftClient` does both in one class.
+KRaft replicates `__cluster_metadata-0` and elects its leader. `RaftNode` (`node.py`) processes one
+event at a time and returns effects. The driver in `raft_runtime` executes the effects in the order
+persist, send, apply. Kafka's `KafkaRaftClient` does both jobs in one class.
 
-    module                        what it has                                   in Apache Kafka
-    quorum_state                  the present state, and transitions            QuorumState
-    states, leader_state          the six states and what each knows            FollowerState, …
-    elections, vote_handler       ask for votes, and grant them                 KafkaRaftClient
-    leader, follower              append and serve the log; fetch, truncate     KafkaRaftClient
-    voters                        who votes, and who did at each offset         VoterSetHistory, …
-    voter_changes, own_voter      add, remove and update voters (KIP-853)       AddVoterHandler, …
-    election_state                the file `quorum-state`                       ElectionState
-    snapshots                     the files `….checkpoint`                      SnapshotWriter
+    module                        responsibility                                in Apache Kafka
+    quorum_state                  the current state and its transitions         QuorumState
+    states, leader_state          the six states and their data                 FollowerState, …
+    elections, vote_handler       requesting and granting votes                 KafkaRaftClient
+    leader, follower              appending, serving, fetching, truncating      KafkaRaftClient
+    voters                        the voter set and its history                 VoterSetHistory, …
+    voter_changes, own_voter      adding, removing, updating voters (KIP-853)   AddVoterHandler, …
+    election_state                the `quorum-state` file                       ElectionState
+    snapshots                     the `.checkpoint` files                       SnapshotWriter
 """

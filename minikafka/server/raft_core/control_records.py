@@ -1,6 +1,7 @@
-"""Control records: what KRaft itself writes into the metadata log, in batches of their own.
+"""Encodes and decodes the control records that KRaft writes to the metadata log.
 
-Their key is (version int16, type int16), their value the message of that type.
+Control records are stored in separate batches. The key is (version int16, type int16), and the
+value is a message of that type.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ KRAFT_VERSION: Final = 5
 KRAFT_VOTERS: Final = 6
 
 ControlRecord = tuple[int, "Message"]
-"""(control record type, its message)"""
+"""A pair of a control record type and its message."""
 
 _KEY = Struct(">hh")
 _KEY_VERSION = 0
@@ -44,13 +45,16 @@ _CLASSES: Final[dict[int, type[Message]]] = {
 
 
 def encode_control_record(record: ControlRecord) -> tuple[bytes, bytes]:
-    """(key, value) of the record in a batch."""
+    """Return the encoded key and value of a control record."""
     kind, message = record
     return _KEY.pack(_KEY_VERSION, kind), encode(message, _VALUE_VERSION)
 
 
 def decode_control_record(key: Buffer, value: Buffer) -> ControlRecord | None:
-    """None for a type that KRaft does not know. ValueError if the record is malformed."""
+    """Decode a control record, or return None if its type is unknown.
+
+    Raises `ValueError` if the record is malformed.
+    """
     try:
         _, kind = _KEY.unpack_from(key)
     except error as reason:
@@ -62,7 +66,7 @@ def decode_control_record(key: Buffer, value: Buffer) -> ControlRecord | None:
 def leader_change_record(
     leader_id: int, voter_ids: Iterable[int], granted: Iterable[int]
 ) -> ControlRecord:
-    """The first record of an epoch: its leader, the voters, and those that voted for the leader."""
+    """Build the first record of an epoch, which lists the leader, the voters and their votes."""
     voter = leader_change_message.Voter
     return LEADER_CHANGE, leader_change_message.LeaderChangeMessage(
         leader_id=leader_id,
@@ -72,12 +76,12 @@ def leader_change_record(
 
 
 def kraft_version_record(level: int) -> ControlRecord:
-    """Finalizes kraft.version."""
+    """Build the control record that finalizes kraft.version at `level`."""
     return KRAFT_VERSION, KRaftVersionRecord(kraft_version=level)
 
 
 def voters_record(voters: VoterSet) -> ControlRecord:
-    """The whole voter set, which replaces the former one."""
+    """Build the control record that replaces the whole voter set with `voters`."""
     return KRAFT_VOTERS, voters_record_schema.VotersRecord(
         voters=[
             voters_record_schema.Voter(
@@ -98,7 +102,7 @@ def voters_record(voters: VoterSet) -> ControlRecord:
 
 
 def voter_set_of(record: voters_record_schema.VotersRecord) -> VoterSet:
-    """The voter set that a KRaftVoters record has."""
+    """Convert a KRaftVoters control record to a `VoterSet`."""
     return VoterSet(
         Voter(
             voter.voter_id,

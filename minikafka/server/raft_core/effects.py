@@ -1,10 +1,10 @@
-"""What a step of `RaftNode` asks of its host, to be carried out in this order.
+"""The effects that a `RaftNode` step returns. The driver must execute them in this order.
 
-1. `persist`: the file `quorum-state`, flushed before anything else happens; then truncate the log;
-   then append to it. The host flushes the log in the background and reports `Flushed`.
-2. `send`: requests and responses. They need not wait for the log's fsync: a message that says that
-   records are on disk is sent by a later step, after `Flushed`.
-3. `apply`: elected, deposed, committed.
+1. `persist`: Write and flush the `quorum-state` file, then truncate the log, then append to it. The
+   driver flushes the log in the background and reports `Flushed`.
+2. `send`: Send requests and responses. They need not wait for the log's fsync, because a message
+   that confirms records are on disk is only sent by a later step, after `Flushed`.
+3. `apply`: Report elections, loss of leadership and commits.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class DataBatch:
-    """An encoded batch of metadata records; the host writes `base_offset` and `epoch` into it."""
+    """An encoded batch of metadata records. The driver fills in `base_offset` and `epoch`."""
 
     __slots__ = ("base_offset", "batch", "epoch", "record_count")
 
@@ -30,7 +30,10 @@ class DataBatch:
 
 
 class ControlBatch:
-    """Control records in one batch, which the host encodes: the timestamp comes from its clock."""
+    """A batch of control records.
+
+    The driver encodes it, because it needs a wall-clock timestamp.
+    """
 
     __slots__ = ("base_offset", "epoch", "records")
 
@@ -45,7 +48,7 @@ class ControlBatch:
 
 
 class ReplicatedBatches:
-    """Batches of the leader's log, to be appended unchanged. `data` is valid during this step."""
+    """Batches fetched from the leader, to append unchanged. `data` is valid only in this step."""
 
     __slots__ = ("base_offset", "data", "epoch", "record_count")
 
@@ -60,10 +63,10 @@ Batch: TypeAlias = DataBatch | ControlBatch | ReplicatedBatches
 
 
 class SnapshotChunk:
-    """Bytes of the leader's snapshot from `position` on, to be written to a `.part` file.
+    """A chunk of the leader's snapshot, to be written to a `.part` file at `position`.
 
-    After the last chunk the host renames the file, starts its log again at `end_offset` and reports
-    `SnapshotInstalled`, or `SnapshotRejected` if the file is not a valid snapshot.
+    After the last chunk, the driver renames the file, restarts the log at `end_offset` and reports
+    `SnapshotInstalled`. It reports `SnapshotRejected` if the file is not a valid snapshot.
     """
 
     __slots__ = ("data", "end_offset", "epoch", "is_last", "position")
@@ -79,8 +82,9 @@ class SnapshotChunk:
 
 
 class Persist:
-    """What to write; None where there is nothing. `truncate_to` is the new end offset of the log,
-    before `batches` are appended.
+    """The data that a step must write to disk. Fields with nothing to write are None or empty.
+
+    `truncate_to` is the offset to which the log is truncated before `batches` are appended.
     """
 
     __slots__ = ("batches", "election_state", "snapshot", "truncate_to")
@@ -99,7 +103,7 @@ class Persist:
 
 
 class Request:
-    """A request to another node. `ResponseReceived` or `RequestFailed` always follows."""
+    """A request to another node. The driver must report `ResponseReceived` or `RequestFailed`."""
 
     __slots__ = ("message", "node_id")
 
@@ -109,8 +113,9 @@ class Request:
 
 
 class SendApiVersions:
-    """Ask a future voter, by ApiVersions, which kraft.version it supports. `ApiVersionsReceived`
-    always follows.
+    """An ApiVersions request that asks a new voter which kraft.version levels it supports.
+
+    The driver must always report `ApiVersionsReceived`.
     """
 
     __slots__ = ("host", "port", "voter_id")
@@ -122,7 +127,7 @@ class SendApiVersions:
 
 
 class Response:
-    """The response to the `RequestReceived` with this `token`."""
+    """The response to the `RequestReceived` event that had the same `token`."""
 
     __slots__ = ("message", "token")
 
@@ -132,9 +137,7 @@ class Response:
 
 
 class RecordsResponse:
-    """A Fetch response with one partition, to which the host adds records: whole batches from
-    `offset` on, about `max_bytes`.
-    """
+    """A Fetch response that the driver fills with about `max_bytes` of batches from `offset`."""
 
     __slots__ = ("max_bytes", "message", "offset", "token")
 
@@ -146,9 +149,7 @@ class RecordsResponse:
 
 
 class SnapshotResponse:
-    """A FetchSnapshot response to which the host adds the bytes that `request` asks for, at most
-    `max_bytes`.
-    """
+    """A FetchSnapshot response that the driver fills with up to `max_bytes` of the snapshot."""
 
     __slots__ = ("max_bytes", "message", "request", "token")
 
@@ -163,10 +164,11 @@ Send: TypeAlias = Request | SendApiVersions | Response | RecordsResponse | Snaps
 
 
 class Elected:
-    """This node leads `epoch`, whose first record is at `epoch_start_offset`.
+    """Signals that this node is the leader of `epoch`, which starts at `epoch_start_offset`.
 
-    Everything below is in its log and will be committed with that record, so the controller may
-    decide on it at once. It responds when its decisions are committed.
+    All earlier records are in this node's log and will be committed with the epoch's first record.
+    The controller can therefore start deciding requests immediately, and responds once its
+    decisions are committed.
     """
 
     __slots__ = ("epoch", "epoch_start_offset")
@@ -177,7 +179,7 @@ class Elected:
 
 
 class Deposed:
-    """This node no longer leads `epoch`. What it decided and is not committed may be lost."""
+    """Signals that this node no longer leads `epoch`. Its uncommitted records may be lost."""
 
     __slots__ = ("epoch",)
 
@@ -186,7 +188,7 @@ class Deposed:
 
 
 class Committed:
-    """Everything below `high_watermark` is committed."""
+    """Signals that all records below `high_watermark` are committed."""
 
     __slots__ = ("high_watermark",)
 
@@ -198,7 +200,7 @@ Apply: TypeAlias = Elected | Deposed | Committed
 
 
 class Effects:
-    """The outcome of one step. The next step is due at `timer_at_ms` at the latest."""
+    """The result of one step. The driver must run the next step no later than `timer_at_ms`."""
 
     __slots__ = ("apply", "persist", "send", "timer_at_ms")
 
@@ -216,7 +218,7 @@ class Effects:
 
 
 class EffectsBuilder:
-    """Collects the effects of one step after another. `stored` is what `quorum-state` has."""
+    """Collects the effects of the current step. `stored` is the content of `quorum-state`."""
 
     def __init__(self, stored: ElectionState) -> None:
         self._stored = stored
@@ -249,7 +251,10 @@ class EffectsBuilder:
         self._apply.append(item)
 
     def take(self, election_state: ElectionState, timer_at_ms: int | None) -> Effects:
-        """The effects of the step that ends in `election_state`."""
+        """Return the collected effects and reset the builder for the next step.
+
+        The effects include `election_state` if it differs from the stored state.
+        """
         changed = None if election_state == self._stored else election_state
         persist = None
         if changed or self._batches or self._truncate_to is not None or self._snapshot is not None:

@@ -1,4 +1,4 @@
-"""Vote, BeginQuorumEpoch and EndQuorumEpoch for `__cluster_metadata-0`."""
+"""Builds the Vote, BeginQuorumEpoch and EndQuorumEpoch messages for the metadata log."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def vote_request(
     end_offset: int,
     pre_vote: bool,
 ) -> vote.VoteRequest:
-    """Ask `voter` for its vote. `epoch` is the sender's own: a pre-vote does not raise it."""
+    """Build a Vote request. `epoch` is the sender's epoch, which a pre-vote does not increment."""
     data = vote.VoteRequestPartitionData(
         partition_index=METADATA_PARTITION,
         replica_epoch=epoch,
@@ -72,7 +72,7 @@ def begin_quorum_epoch_request(
     voter: ReplicaKey,
     endpoints: Iterable[VoterEndpoint],
 ) -> begin_quorum_epoch.BeginQuorumEpochRequest:
-    """Tell `voter` the leader and its endpoints."""
+    """Build the request that announces a new leader and its endpoints to `voter`."""
     data = begin_quorum_epoch.BeginQuorumEpochRequestPartitionData(
         partition_index=METADATA_PARTITION,
         voter_directory_id=voter[1],
@@ -117,7 +117,7 @@ def begin_quorum_epoch_response(
 def end_quorum_epoch_request(
     cluster_id: str | None, leader: LeaderAndEpoch, successors: Sequence[ReplicaKey]
 ) -> end_quorum_epoch.EndQuorumEpochRequest:
-    """The leader resigns; `successors` should start an election in this order."""
+    """Build a resignation request. `successors` lists the preferred next leaders in order."""
     data = end_quorum_epoch.EndQuorumEpochRequestPartitionData(
         partition_index=METADATA_PARTITION,
         leader_id=leader.leader_id,

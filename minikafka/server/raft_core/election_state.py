@@ -1,8 +1,8 @@
-"""The file `quorum-state`: epoch, leader and vote of a node, which must survive a crash.
+"""Encodes the `quorum-state` file, which stores a node's epoch, leader and vote across crashes.
 
-A node that forgot its vote could vote twice in one epoch, so the file is on disk before the vote is
-answered. It is JSON, as Kafka writes it: data_version 0 with static voters (kraft.version 0),
-data_version 1 with dynamic ones, which also has the directory id of the voted replica.
+A node that forgot its vote could vote twice in one epoch, so the file is flushed before the vote is
+sent. The JSON format matches Kafka's. Static voters (kraft.version 0) use data_version 0. Dynamic
+voters use data_version 1, which adds the directory id of the replica that received the vote.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ NOBODY = -1
 
 
 class ElectionState(NamedTuple):
-    """Leader of `epoch` as far as known, and whom this node has voted for; NOBODY if none."""
+    """An epoch, its known leader and this node's vote in it. NOBODY means no leader or no vote."""
 
     epoch: int = 0
     leader_id: int = NOBODY
@@ -29,7 +29,7 @@ class ElectionState(NamedTuple):
     voted_directory_id: UUID = NO_DIRECTORY
 
     def encode(self, kraft_version: int, voters: VoterSet) -> bytes:
-        """The file's content; `voters` are in version 0 only."""
+        """Return the content of the file. `voters` are included only for kraft.version 0."""
         if kraft_version == 0:
             listed = ",".join(f'{{"voterId":{node_id}}}' for node_id in voters.ids)
             return (
@@ -45,7 +45,7 @@ class ElectionState(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> ElectionState:
-        """Either version of the file. ValueError says what is wrong with it."""
+        """Parse either version of the file. Raises `ValueError` if the content is invalid."""
         import json
 
         try:

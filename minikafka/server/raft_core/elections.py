@@ -1,8 +1,9 @@
-"""Elections: a node asks for votes; BeginQuorumEpoch, EndQuorumEpoch and resignation.
+"""Runs leader elections, and handles BeginQuorumEpoch, EndQuorumEpoch and resignation.
 
-A voter without a leader first asks who *would* vote for it (pre-vote, KIP-996). Voters that still
-fetch from a leader refuse, so a node that was only cut off cannot depose a working leader. With a
-majority of pre-votes it raises the epoch and asks for votes.
+A voter without a leader first asks the other voters whether they would vote for it (a pre-vote,
+KIP-996). Voters that are still fetching from a leader refuse, so a node that was only disconnected
+cannot depose a working leader. After winning the pre-vote, the node increments the epoch and
+requests real votes.
 """
 
 from __future__ import annotations
@@ -44,7 +45,11 @@ if TYPE_CHECKING:
 
 
 class Elections:
-    """`become_leader` is called with the new epoch and the voters that have granted their vote."""
+    """Runs this node's elections.
+
+    When the node wins, `become_leader` is called with the new epoch and the voters that voted for
+    it.
+    """
 
     def __init__(
         self, quorum: QuorumState, become_leader: Callable[[int, tuple[int, ...]], None]
@@ -56,19 +61,22 @@ class Elections:
     # --- starting an election
 
     def start(self) -> None:
-        """The node starts. An only voter is leader at once; others look for a leader first."""
+        """Enter the initial state.
+
+        A sole voter elects itself, and other nodes look for a leader.
+        """
         quorum = self._quorum
         if quorum.voters.is_only_voter(quorum.node_id, quorum.directory_id):
             self._become_candidate()
         elif isinstance(quorum.state, ResignedState):
-            # It led this epoch before the restart: others need not wait for it.
+            # This node led the epoch before it restarted, so tell the others not to wait for it.
             quorum.state.deadline_ms = quorum.now_ms + self._random_election_timeout_ms()
             self._send_end_quorum_epoch(quorum.state.epoch, [])
         else:
             quorum.transition_to_unattached(quorum.epoch)
 
     def timed_out(self) -> None:
-        """`deadline_ms` of the present state, which is not that of a leader, has come."""
+        """Handle the expiry of the current state's deadline. This is never called on a leader."""
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, ResignedState):
@@ -86,7 +94,7 @@ class Elections:
                 self._election_lost(state)
 
     def leader_refused_connection(self) -> None:
-        """The process of this follower's leader is gone: start a pre-vote soon (ADR 8)."""
+        """Schedule an early pre-vote, because the leader's process has exited (ADR 8)."""
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, FollowerState) and not state.leader_refused_connection:
@@ -96,8 +104,10 @@ class Elections:
                 state.deadline_ms = min(state.deadline_ms, quorum.now_ms + delay_ms)
 
     def node_has_no_leader(self, node_id: int) -> None:
-        """Another node knows no leader. Once a majority has said so, none will make itself known:
-        start a pre-vote soon (ADR 8).
+        """Record that another node knows of no leader.
+
+        Once a majority reports this, waiting for a leader is pointless, so an early pre-vote is
+        scheduled (ADR 8).
         """
         quorum = self._quorum
         state = quorum.state
@@ -169,11 +179,11 @@ class Elections:
             self._record_vote(node_id, asked, granted=data.vote_granted)
 
     def vote_request_failed(self, node_id: int, request: VoteRequest) -> None:
-        """No response counts as a refusal."""
+        """Count a failed Vote request as a rejected vote."""
         self._record_vote(node_id, request.topics[0].partitions[0], granted=False)
 
     def _record_vote(self, node_id: int, asked: VoteRequestPartitionData, *, granted: bool) -> None:
-        """Count a vote, if it is for the present election."""
+        """Count a vote or pre-vote, unless it belongs to an earlier election."""
         quorum = self._quorum
         state = quorum.state
         if asked.replica_epoch != quorum.epoch:
@@ -196,13 +206,13 @@ class Elections:
         self._become_leader(state.epoch, tuple(state.granting_voters))
 
     def _election_lost(self, state: CandidateState) -> None:
-        """Back off, so that others can win theirs. Votes that still arrive count."""
+        """Back off so that another candidate can win. Votes that arrive late still count."""
         if not state.is_backing_off:
             state.is_backing_off = True
             state.deadline_ms = self._quorum.now_ms + self._next_backoff_ms()
 
     def _pre_vote_lost(self, state: ProspectiveState) -> None:
-        """A majority would not vote for this node: the leader may well be alive."""
+        """Return to the follower or unattached state after a majority rejected the pre-vote."""
         if state.leader_id >= 0:
             self._quorum.transition_to_follower(state.leader_id, state.epoch)
         else:
@@ -217,7 +227,7 @@ class Elections:
     # --- the leader begins and ends its epoch
 
     def handle_begin_quorum_epoch(self, token: object, request: BeginQuorumEpochRequest) -> None:
-        """A new leader makes itself known."""
+        """Handle a new leader's announcement, and follow that leader if the request is valid."""
         quorum = self._quorum
         data = request.topics[0].partitions[0]
         error = ErrorCode.NONE
@@ -232,7 +242,7 @@ class Elections:
         quorum.effects.respond(token, response)
 
     def handle_end_quorum_epoch(self, token: object, request: EndQuorumEpochRequest) -> None:
-        """A leader resigns."""
+        """Handle a leader's resignation."""
         quorum = self._quorum
         data = request.topics[0].partitions[0]
         error = ErrorCode.NONE
@@ -248,7 +258,10 @@ class Elections:
         quorum.effects.respond(token, response)
 
     def _leader_resigned(self, data: EndQuorumEpochRequestPartitionData) -> None:
-        """The first preferred successor starts a pre-vote at once, the others one after another."""
+        """Schedule an election according to this node's position among the preferred successors.
+
+        The first successor starts a pre-vote immediately, and the others wait increasingly longer.
+        """
         quorum = self._quorum
         successors = [found.candidate_id for found in data.preferred_candidates]
         successors = successors or list(data.preferred_successors)
@@ -263,7 +276,7 @@ class Elections:
             quorum.transition_to_unattached(quorum.epoch, timeout_ms=timeout_ms)
 
     def resign(self, state: LeaderState) -> None:
-        """Stop leading; the voter with the longest log is the preferred successor."""
+        """Resign as leader, naming the voters with the longest logs as the preferred successors."""
         quorum = self._quorum
         end_offsets = state.end_offsets(quorum.voters)
         successors = sorted(quorum.other_voters(), key=lambda key: -end_offsets.get(key[0], -1))

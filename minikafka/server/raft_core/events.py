@@ -1,4 +1,4 @@
-"""The events that a `RaftNode` takes."""
+"""The input events of the `RaftNode` state machine."""
 
 from __future__ import annotations
 
@@ -10,20 +10,21 @@ if TYPE_CHECKING:
 
 
 class Started:
-    """The node's log and its file `quorum-state` have been read."""
+    """The first event, which the driver sends after loading the log and the `quorum-state` file."""
 
     __slots__ = ()
 
 
 class TimerFired:
-    """`Effects.timer_at_ms` has come."""
+    """The time in `Effects.timer_at_ms` has been reached."""
 
     __slots__ = ()
 
 
 class AppendRequested:
-    """The active controller appends a batch of `record_count` records; this node must lead. The
-    batch is encoded, except for base offset and leader epoch.
+    """The active controller wants to append a batch. This node must be the leader.
+
+    The batch is fully encoded, except for its base offset and leader epoch.
     """
 
     __slots__ = ("batch", "record_count")
@@ -34,9 +35,10 @@ class AppendRequested:
 
 
 class Flushed:
-    """The log of `epoch` is on disk up to `end_offset` (exclusive).
+    """The log has been flushed to disk up to `end_offset` (exclusive) during `epoch`.
 
-    An fsync during which the log was truncated proves nothing: the host repeats it.
+    If the log is truncated during an fsync, the driver repeats the fsync before it reports this
+    event.
     """
 
     __slots__ = ("end_offset", "epoch")
@@ -47,8 +49,10 @@ class Flushed:
 
 
 class RequestReceived:
-    """Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, AddRaftVoter, RemoveRaftVoter
-    or UpdateRaftVoter. The response has the same `token`.
+    """A Raft request has arrived. Its response will carry the same `token`.
+
+    The request is a Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, AddRaftVoter,
+    RemoveRaftVoter or UpdateRaftVoter.
     """
 
     __slots__ = ("request", "token")
@@ -59,7 +63,7 @@ class RequestReceived:
 
 
 class ResponseReceived:
-    """The response of `node_id` to a `Request` of this node."""
+    """Node `node_id` has responded to a `Request` that this node sent."""
 
     __slots__ = ("node_id", "request", "response")
 
@@ -70,7 +74,10 @@ class ResponseReceived:
 
 
 class RequestFailed:
-    """Timeout or disconnect. `refused`: nobody listens at that address, so the process is gone."""
+    """A request timed out or lost its connection.
+
+    `refused` is true if the connection was refused, which means that the peer's process has exited.
+    """
 
     __slots__ = ("node_id", "refused", "request")
 
@@ -95,13 +102,16 @@ class SnapshotInstalled:
 
 
 class SnapshotRejected:
-    """The fetched file is not a valid snapshot; the log is unchanged."""
+    """The fetched file is not a valid snapshot, and the log is unchanged."""
 
     __slots__ = ()
 
 
 class ApiVersionsReceived:
-    """(lowest, highest) kraft.version that a future voter supports; None if it did not respond."""
+    """A new voter has reported its range of supported kraft.version levels.
+
+    `kraft_versions` is (lowest, highest), or None if the voter did not respond.
+    """
 
     __slots__ = ("kraft_versions", "voter_id")
 
@@ -111,8 +121,9 @@ class ApiVersionsReceived:
 
 
 class KRaftVersionUpgradeRequested:
-    """The controller finalizes kraft.version `level`. `RaftNode.can_upgrade_kraft_version` was
-    asked before.
+    """The controller wants to finalize kraft.version at `level`.
+
+    The controller must check `RaftNode.can_upgrade_kraft_version` first.
     """
 
     __slots__ = ("level",)
@@ -122,7 +133,7 @@ class KRaftVersionUpgradeRequested:
 
 
 class ResignRequested:
-    """The node is about to stop: if it leads, it resigns."""
+    """The node is shutting down and must resign if it is the leader."""
 
     __slots__ = ()
 

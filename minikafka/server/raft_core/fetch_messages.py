@@ -1,4 +1,4 @@
-"""Fetch and FetchSnapshot for `__cluster_metadata-0`."""
+"""Builds and inspects the Fetch and FetchSnapshot messages for the metadata log."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.voters import ReplicaKey
 
 _REPLICA_STATE_SINCE: Final = 15
-"""The version of Fetch in which the node id has moved from ReplicaId into ReplicaState."""
+"""The first Fetch version that carries the node id in ReplicaState instead of ReplicaId."""
 
 
 def fetch_request(
@@ -29,7 +29,7 @@ def fetch_request(
     max_wait_ms: int,
     max_bytes: int,
 ) -> fetch.FetchRequest:
-    """Ask for records from `offset` on, which says that everything below is on this node's disk."""
+    """Build a Fetch request for `offset`, which confirms that all earlier records are on disk."""
     partition = fetch.FetchPartition(
         partition=METADATA_PARTITION,
         current_leader_epoch=epoch,
@@ -53,7 +53,7 @@ def fetch_request(
 
 
 def fetch_request_for_version(request: fetch.FetchRequest, version: int) -> fetch.FetchRequest:
-    """The same request, with the node id in the field that `version` has for it."""
+    """Return `request` with the node id in the field that Fetch `version` uses."""
     state = request.replica_state
     if version >= _REPLICA_STATE_SINCE or state is None:
         return request
@@ -72,8 +72,9 @@ def fetch_response(
     diverging: tuple[int, int] | None = None,
     snapshot: tuple[int, int] | None = None,
 ) -> fetch.FetchResponse:
-    """A response without records; `diverging` is (epoch, end offset), `snapshot` (end offset,
-    epoch).
+    """Build a Fetch response without records.
+
+    `diverging` is an (epoch, end offset) pair, and `snapshot` is an (end offset, epoch) pair.
     """
     data = fetch.PartitionData(
         partition_index=METADATA_PARTITION,
@@ -102,7 +103,7 @@ def fetch_response(
 
 
 def fetching_replica(request: fetch.FetchRequest) -> ReplicaKey:
-    """The replica that fetches, whatever the version of the request."""
+    """Return the node id and directory id of the replica that sent a Fetch of any version."""
     state = request.replica_state
     node_id = state.replica_id if state is not None and state.replica_id >= 0 else None
     partition = request.topics[0].partitions[0]
@@ -110,9 +111,9 @@ def fetching_replica(request: fetch.FetchRequest) -> ReplicaKey:
 
 
 def is_for_metadata(request: fetch.FetchRequest) -> bool:
-    """Whether it asks for `__cluster_metadata-0`, by topic id, and nothing else.
+    """Return whether the request fetches only `__cluster_metadata-0`, identified by topic id.
 
-    Versions that name topics do not pass, and get INVALID_REQUEST as from Apache Kafka.
+    Older versions that use topic names fail this check and get `INVALID_REQUEST`, as in Kafka.
     """
     if len(request.topics) != 1 or len(request.topics[0].partitions) != 1:
         return False
@@ -131,7 +132,7 @@ def fetch_snapshot_request(
     position: int,
     max_bytes: int,
 ) -> fetch_snapshot.FetchSnapshotRequest:
-    """Ask for bytes of the snapshot (end offset, epoch) from `position` on."""
+    """Build a request for the bytes of `snapshot`, an (end offset, epoch) pair, from `position`."""
     partition = fetch_snapshot.FetchSnapshotRequestPartitionSnapshot(
         partition=METADATA_PARTITION,
         current_leader_epoch=epoch,
@@ -150,7 +151,7 @@ def fetch_snapshot_request(
 def fetch_snapshot_response(
     leader: LeaderAndEpoch, error: ErrorCode = ErrorCode.NONE
 ) -> fetch_snapshot.FetchSnapshotResponse:
-    """A response without bytes; the host adds them from the file."""
+    """Build a FetchSnapshot response without data, which the driver adds from the file."""
     data = fetch_snapshot.FetchSnapshotResponsePartitionSnapshot(
         index=METADATA_PARTITION,
         error_code=error,

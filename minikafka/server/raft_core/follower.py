@@ -1,8 +1,10 @@
-"""The follower: fetches from the leader, appends, truncates where the logs diverge, and installs
-snapshots. A node without a leader sends its fetches to random voters, until one names the leader.
+"""The Raft follower, which replicates the leader's log and installs its snapshots.
 
-There is one request at a time. The next fetch is sent when all that the last one brought is on
-disk, because its offset tells the leader so.
+The follower truncates its log where it diverges from the leader's. A node without a leader fetches
+from random voters until one of them names the leader.
+
+Only one request is in flight at a time. The next fetch waits until the previous records are on
+disk, because the leader treats the fetch offset as confirmation of that.
 """
 
 from __future__ import annotations
@@ -42,10 +44,10 @@ if TYPE_CHECKING:
 
 
 class Follower:
-    """Does nothing while the node leads.
+    """Fetches the metadata log from the leader. It is idle while this node is the leader.
 
-    `bootstrap_ids` are node ids that stand for the addresses of
-    `controller.quorum.bootstrap.servers`, asked by a node that knows no other voter.
+    `bootstrap_ids` are placeholder node ids for the addresses in
+    `controller.quorum.bootstrap.servers`, which are used when no other voter is known.
     """
 
     def __init__(self, quorum: QuorumState, bootstrap_ids: Sequence[int]) -> None:
@@ -61,7 +63,7 @@ class Follower:
     # --- requests
 
     def next_request_ms(self) -> int:
-        """When the next request is due; NEVER while a response or the disk is waited for."""
+        """Return when the next request is due, or NEVER while awaiting a response or the disk."""
         quorum = self._quorum
         is_waiting = self._pending_request is not None or self._is_installing_snapshot
         if is_waiting or quorum.flushed_offset < quorum.next_offset or not self._is_fetching():
@@ -78,7 +80,7 @@ class Follower:
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, FollowerState) and self._leader_id_when_sent != state.leader_id:
-            self._pending_request = None  # sent before this leader was known
+            self._pending_request = None  # The request was sent before this leader was known.
         if self.next_request_ms() > quorum.now_ms:
             return
         destination = self._destination()
@@ -110,17 +112,19 @@ class Follower:
         quorum.effects.request(destination, message)
 
     def _destination(self) -> int | None:
-        """The leader; without one a random other voter, or None if no other node is known."""
+        """Return the node to fetch from: the leader, else a random voter, or None if unknown."""
         quorum = self._quorum
         if isinstance(quorum.state, FollowerState) and not self._must_find_next_leader():
             return quorum.state.leader_id
-        self._fetching_snapshot = None  # only the former leader is known to have it
+        self._fetching_snapshot = None  # Only the previous leader is known to have that snapshot.
         others = [node_id for node_id, _ in quorum.other_voters()] or list(self._bootstrap_ids)
         return others[int(quorum.random() * len(others))] if others else None
 
     def _must_find_next_leader(self) -> bool:
-        """An observer whose leader has refused a connection asks the voters for the next one. A
-        voter need not: it takes part in the election, and gets the winner's BeginQuorumEpoch.
+        """Return whether this node is an observer whose leader has refused a connection.
+
+        Such an observer must ask the voters for the next leader. A voter does not have to, because
+        the winner of the election sends it BeginQuorumEpoch.
         """
         quorum = self._quorum
         state = quorum.state
@@ -134,7 +138,7 @@ class Follower:
     # --- responses
 
     def _is_expected(self, request: Message) -> bool:
-        """Whether this is the response to the pending request, which is then no longer pending."""
+        """Return whether `request` is the pending request, and if so, mark it as completed."""
         if request is not self._pending_request:
             return False
         self._pending_request = None
@@ -148,7 +152,7 @@ class Follower:
     def handle_fetch_response(
         self, node_id: int, request: FetchRequest, response: FetchResponse
     ) -> bool:
-        """True if the node that responds knows no leader."""
+        """Process a Fetch response. Return True if the responding node knows of no leader."""
         quorum = self._quorum
         if not self._is_expected(request):
             return False
@@ -190,7 +194,7 @@ class Follower:
         state.deadline_ms = quorum.now_ms + fetch_timeout_ms
 
     def _apply_fetched(self, data: PartitionData) -> bool:
-        """Do what the leader's response says; whether this node has all that the leader has."""
+        """Apply the leader's response to the local log, and return whether it has caught up."""
         quorum = self._quorum
         if data.snapshot_id is not None and data.snapshot_id.end_offset >= 0:
             self._fetching_snapshot = data.snapshot_id.end_offset, data.snapshot_id.epoch
@@ -205,14 +209,16 @@ class Follower:
             assert isinstance(data.records, (bytes, bytearray, memoryview)), "it was received"
             self._append(memoryview(data.records))
         quorum.learn_leaders_high_watermark(data.high_watermark)
-        # Of what is not on disk here yet, the next fetch brings the high watermark again.
+        # The high watermark is capped at the flushed offset. The next fetch will report it again.
         quorum.update_high_watermark(min(data.high_watermark, quorum.flushed_offset))
         return not data.records
 
     def _truncate_to_divergence(self, epoch: int, end_offset: int) -> None:
-        """The leader's log has `epoch`, the largest that both may have, up to `end_offset`. If this
-        log has no such epoch, its own largest one below that is truncated to: the next fetch finds
-        out whether the leader has it.
+        """Truncate the log to the point where it diverges from the leader's log.
+
+        `epoch` is the largest epoch that both logs may share, and it ends at `end_offset` on the
+        leader. If the local log lacks that epoch, it is truncated to the end of its next lower
+        epoch, and the next fetch checks again.
         """
         quorum = self._quorum
         own_epoch, own_end_offset = quorum.log.end_offset_for_epoch(epoch)
@@ -222,7 +228,10 @@ class Follower:
             quorum.truncate(target)
 
     def _append(self, records: memoryview) -> None:
-        """Append the whole and valid batches that continue this log; the rest is fetched again."""
+        """Append the complete, valid batches that continue the log.
+
+        The rest will be fetched again.
+        """
         quorum = self._quorum
         end = count = 0
         offset, epoch = quorum.next_offset, quorum.log.last_epoch
@@ -238,7 +247,7 @@ class Follower:
                 count += header.last_offset_delta + 1
                 end = position + header.size_bytes
         except (CorruptRecordError, ProtocolError, ValueError):
-            pass  # the valid batches before it are appended
+            pass  # The valid batches before the corrupt one are still appended.
         if not count:
             self._retry_later()
             return
@@ -255,7 +264,10 @@ class Follower:
     def handle_fetch_snapshot_response(
         self, node_id: int, request: FetchSnapshotRequest, response: FetchSnapshotResponse
     ) -> None:
-        """Write the bytes that have come; after the last the host installs the snapshot."""
+        """Write a received snapshot chunk.
+
+        The driver installs the snapshot after the last chunk.
+        """
         quorum = self._quorum
         if not self._is_expected(request):
             return
@@ -293,12 +305,15 @@ class Follower:
             self._is_installing_snapshot = True
 
     def _abandon_snapshot(self) -> None:
-        """Fetch from the log again; the leader names its present snapshot if one is needed."""
+        """Abandon the snapshot download and fetch from the log again.
+
+        If a snapshot is still needed, the leader's response will name its latest snapshot.
+        """
         self._fetching_snapshot = None
         self._retry_later()
 
     def handle_snapshot_outcome(self, event: SnapshotInstalled | SnapshotRejected) -> None:
-        """The host has replaced the log by the fetched snapshot, or has found that file invalid."""
+        """Update the state after the driver has installed or rejected a fetched snapshot."""
         quorum = self._quorum
         self._is_installing_snapshot = False
         if isinstance(event, SnapshotRejected):
@@ -313,8 +328,9 @@ _VoterSetChange: TypeAlias = "tuple[int, VoterSet | None, int | None]"
 
 
 def voter_set_changes(batch: memoryview) -> list[_VoterSetChange]:
-    """(offset, voters or None, kraft.version or None) of each record of a control batch that
-    changes one of them.
+    """Return the changes to the voter set or kraft.version that a control batch contains.
+
+    Each change is a tuple of (offset, voters or None, kraft.version or None).
     """
     found: list[_VoterSetChange] = []
     for record in decode_records(batch):

@@ -1,7 +1,8 @@
-"""The leader: appends, serves fetches, moves the high watermark, and resigns without a majority.
+"""The Raft leader, which appends records, serves fetches and advances the high watermark.
 
-The offset of a fetch says that its sender has everything below on disk. A fetch that finds neither
-new records nor a new high watermark waits for one of them, so both reach the followers at once.
+A fetch offset confirms that the sender has all earlier records on disk. A fetch is delayed until
+there are new records or a new high watermark, so both reach the followers immediately. The leader
+resigns if a majority stops fetching.
 """
 
 from __future__ import annotations
@@ -40,9 +41,7 @@ if TYPE_CHECKING:
 
 
 class _DelayedFetch:
-    """A fetch that waits for records from `fetch_offset` on, or for a larger high watermark than
-    the one that its sender knows.
-    """
+    """A fetch that is waiting for new records or for the high watermark to advance."""
 
     __slots__ = ("deadline_ms", "fetch_offset", "high_watermark", "max_bytes", "token")
 
@@ -62,7 +61,7 @@ class _DelayedFetch:
 
 
 class Leader:
-    """Refuses fetches while the node does not lead, and does nothing else then."""
+    """Implements the leader role. While this node is not the leader, it only rejects fetches."""
 
     def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum
@@ -72,8 +71,10 @@ class Leader:
     # --- a new epoch
 
     def become_leader(self, epoch: int, granting_voters: tuple[int, ...]) -> None:
-        """The epoch begins with a LeaderChange record. Records of the voters follow it in the same
-        batch, if the log has none yet or this node's endpoints have changed.
+        """Start leading `epoch` by appending a LeaderChange record and notifying the other voters.
+
+        The same batch also records the voter set if the log does not contain it yet or this node's
+        endpoints have changed.
         """
         quorum = self._quorum
         history = quorum.voter_set_history
@@ -95,7 +96,7 @@ class Leader:
         self._send_begin_quorum_epoch(quorum.now_ms)
 
     def _send_begin_quorum_epoch(self, not_fetched_since_ms: int) -> None:
-        """Make this leader known to the voters that have not fetched from it since then."""
+        """Send BeginQuorumEpoch to the voters that have not fetched since the given time."""
         quorum = self._quorum
         state = quorum.state
         assert isinstance(state, LeaderState)
@@ -127,7 +128,7 @@ class Leader:
         self._complete_delayed_fetches()
 
     def flushed(self, event: Flushed) -> None:
-        """This node's own log counts for the high watermark as far as it is on disk."""
+        """Count the leader's own flushed offset toward the high watermark."""
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, LeaderState) and event.epoch == state.epoch and quorum.is_voter:
@@ -144,7 +145,7 @@ class Leader:
     # --- fetches
 
     def handle_fetch(self, token: object, request: FetchRequest) -> None:
-        """A replica fetches; or a node that looks for the leader, and learns it from the error."""
+        """Handle a Fetch request. An error response tells the sender who the current leader is."""
         quorum = self._quorum
         if request.cluster_id is not None and quorum.cluster_id not in (None, request.cluster_id):
             error_response = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
@@ -167,14 +168,17 @@ class Leader:
             quorum.effects.respond(token, self._fetch_response(diverging=diverging))
             return
         key = fetching_replica(request)
-        if key[0] >= 0:  # a consumer is no replica
+        if key[0] >= 0:  # A negative id belongs to a consumer, not a replica.
             replica = state.replica_state(key)
             replica.fetched(asked.fetch_offset, quorum.next_offset, quorum.now_ms)
             self._update_high_watermark(state)
         self._respond_or_delay(token, request, asked)
 
     def handle_fetch_snapshot(self, token: object, request: FetchSnapshotRequest) -> None:
-        """Serve a part of a snapshot. It counts as a fetch for the check-quorum timeout."""
+        """Serve a chunk of a snapshot.
+
+        The request counts as a fetch for the check-quorum timeout.
+        """
         quorum = self._quorum
         asked = request.topics[0].partitions[0]
         error = self._epoch_error(asked.current_leader_epoch)
@@ -206,7 +210,7 @@ class Leader:
         return self._epoch_error(asked.current_leader_epoch)
 
     def _needs_snapshot(self, asked: FetchPartition, snapshot: tuple[int, int]) -> bool:
-        """Whether the replica's log is empty, or what follows it is no longer in this log."""
+        """Return whether the replica's log is empty or needs records that were deleted here."""
         if snapshot[0] == 0:
             return False
         if asked.fetch_offset == 0 and asked.last_fetched_epoch == 0:
@@ -217,8 +221,10 @@ class Leader:
         return epoch < 0
 
     def _diverging_epoch(self, asked: FetchPartition) -> tuple[int, int] | None:
-        """None if the replica's log is the beginning of this one; else (epoch, end offset) of the
-        largest epoch here that is not above the replica's last.
+        """Return where the replica's log diverges, or None if it is a prefix of the leader's log.
+
+        The result is the largest local epoch that does not exceed the replica's last epoch, and the
+        end offset of that epoch.
         """
         if asked.fetch_offset == 0 and asked.last_fetched_epoch == 0:
             return None
@@ -269,7 +275,7 @@ class Leader:
             self._delayed_fetches.append(fetch)
 
     def _try_complete(self, fetch: _DelayedFetch) -> bool:
-        """Respond, if there is anything new or the time is over."""
+        """Respond to a delayed fetch if it is ready or expired, and return True if so."""
         quorum = self._quorum
         state = quorum.state
         if not isinstance(state, LeaderState):
@@ -291,13 +297,15 @@ class Leader:
         self._delayed_fetches += [fetch for fetch in fetches if not self._try_complete(fetch)]
 
     def deposed(self) -> None:
-        """The node leads no longer: delayed fetches get an error that names the next leader."""
+        """Fail the delayed fetches after losing leadership. The errors name the new leader if
+        known.
+        """
         self._complete_delayed_fetches()
 
     # --- time
 
     def next_tick_ms(self, state: LeaderState) -> int:
-        """When `tick` has something to do."""
+        """Return the time at which `tick` next has work to do."""
         quorum = self._quorum
         times_ms = [fetch.deadline_ms for fetch in self._delayed_fetches]
         if len(quorum.voters) > 1 or not quorum.is_voter:
@@ -310,8 +318,10 @@ class Leader:
         return state.resignation_ms(quorum.timeouts.check_quorum_timeout_ms, quorum.voters)
 
     def tick(self, state: LeaderState) -> bool:
-        """Do what is due. False if the check-quorum timeout has passed, and the leader must resign:
-        it may be cut off from a majority that has elected another one.
+        """Run the leader's timers. Return False if the check-quorum timeout has expired.
+
+        The leader must then resign, because it may be cut off from a majority that has elected
+        another leader.
         """
         quorum = self._quorum
         if quorum.now_ms >= self._resignation_ms(state):

@@ -1,4 +1,4 @@
-"""The partition that the quorum replicates, and who leads it: a part of every response."""
+"""Identifies the metadata partition and its current leader, which Raft responses include."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ METADATA_PARTITION: Final = 0
 
 
 class LeaderAndEpoch(NamedTuple):
-    """The epoch of the node that responds, and its leader, -1 if it knows none.
+    """The responding node's epoch and the leader of that epoch, or -1 if no leader is known.
 
-    `endpoint` is (host, port) of the leader, if known.
+    `endpoint` is the leader's (host, port), if known.
     """
 
     leader_id: int
@@ -20,7 +20,7 @@ class LeaderAndEpoch(NamedTuple):
     endpoint: tuple[str, int] | None = None
 
     def node_endpoints(self) -> list[tuple[int, str, int]]:
-        """(node id, host, port) for the field NodeEndpoints of a response."""
+        """Return the leader as a list of (node id, host, port) for a response's NodeEndpoints."""
         if self.leader_id < 0 or self.endpoint is None:
             return []
         return [(self.leader_id, *self.endpoint)]

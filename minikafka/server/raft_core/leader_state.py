@@ -1,8 +1,8 @@
-"""The state of a leader: how far each replica has fetched, and the high watermark that follows.
+"""The leader's state, which tracks each replica's progress and derives the high watermark.
 
-An offset is committed once a majority of the *voters* has everything below it on disk. The high
-watermark does not move before an entry of the leader's own epoch is committed: an older entry that
-a majority has may still be overwritten by a leader that does not have it (Raft §5.4.2).
+An offset is committed once a majority of the voters has all earlier records on disk. The high
+watermark does not advance until a record of the leader's own epoch is committed. Until then, a
+later leader could still overwrite an older record, even if a majority has it (Raft §5.4.2).
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 UNKNOWN_OFFSET = -1
 UNKNOWN_MS = -1
 OBSERVER_SESSION_TIMEOUT_MS = 300_000
-"""An observer that has not fetched for this long is forgotten (Kafka's value)."""
+"""The time after which the leader forgets an observer that has stopped fetching, as in Kafka."""
 
 
 def majority_offset(end_offsets: Mapping[int, int], voters: VoterSet) -> int:
-    """The largest offset that a majority of the voters has reached, UNKNOWN_OFFSET if none.
+    """Return the largest offset that a majority of the voters has reached, or UNKNOWN_OFFSET.
 
-    `end_offsets` maps node id to flushed log end offset. Voters without one have reached nothing;
-    nodes that do not vote are ignored.
+    `end_offsets` maps node ids to flushed log end offsets. Voters without an entry count as having
+    no records, and non-voters are ignored.
     """
     reached = sorted(
         (end_offsets.get(node_id, UNKNOWN_OFFSET) for node_id in voters.ids), reverse=True
@@ -36,10 +36,10 @@ def majority_offset(end_offsets: Mapping[int, int], voters: VoterSet) -> int:
 
 
 class ReplicaFetchState:
-    """What the leader knows of one replica. `end_offset` is the end of its log on disk.
+    """The leader's view of one replica's progress.
 
-    `last_caught_up_ms`: the last time at which it had all that the leader had when it fetched
-    before that.
+    `end_offset` is the replica's flushed log end offset. `last_caught_up_ms` is the latest time for
+    which the replica is known to have all records that the leader had then.
     """
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class ReplicaFetchState:
         self._leader_end_offset_at_last_fetch = UNKNOWN_OFFSET
 
     def fetched(self, fetch_offset: int, leader_end_offset: int, now_ms: int) -> None:
-        """A fetch from `fetch_offset` means that everything below is on the replica's disk."""
+        """Record a fetch, which confirms that all records below `fetch_offset` are on disk."""
         if fetch_offset >= leader_end_offset:
             self.last_caught_up_ms = now_ms
         elif 0 <= self._leader_end_offset_at_last_fetch <= fetch_offset:
@@ -60,14 +60,16 @@ class ReplicaFetchState:
 
 
 class LeaderState:
-    """This node leads `epoch`.
+    """The state of a node that is the leader of `epoch`.
 
-    `epoch_start_offset` is where the epoch's LeaderChange record is. `high_watermark` is exclusive,
-    never decreases, and is UNKNOWN_OFFSET until that record is committed. `replica_states` has
-    voters and observers that have fetched in this epoch, and this node.
-
-    `updated_voters`: what voters have told of themselves by UpdateRaftVoter. While kraft.version is
-    0 it is in no record, and an upgrade of kraft.version needs it.
+    Attributes:
+        epoch_start_offset: The offset of the epoch's LeaderChange record.
+        high_watermark: The exclusive end of the committed records. It never decreases, and is
+            UNKNOWN_OFFSET until the LeaderChange record is committed.
+        replica_states: The progress of this node and of each replica that has fetched in this
+            epoch.
+        updated_voters: The details that voters have sent with UpdateRaftVoter. With kraft.version 0
+            they are not stored in the log, but an upgrade of kraft.version needs them.
     """
 
     def __init__(
@@ -95,18 +97,18 @@ class LeaderState:
         return ElectionState(self.epoch, self.node_id)
 
     def replica_state(self, key: ReplicaKey) -> ReplicaFetchState:
-        """The state of a replica, a new one if it has not fetched in this epoch."""
+        """Return a replica's state, creating it if the replica has not fetched in this epoch."""
         return self.replica_states.setdefault(key, ReplicaFetchState())
 
     def remove_inactive_observers(self, now_ms: int, voters: VoterSet) -> None:
-        """Anybody may fetch under any replica id, so observers are not kept for ever."""
+        """Forget idle observers, because any client can fetch with any replica id."""
         oldest_ms = now_ms - OBSERVER_SESSION_TIMEOUT_MS
         for key, replica in list(self.replica_states.items()):
             if replica.last_fetch_ms < oldest_ms and not voters.is_voter(*key):
                 del self.replica_states[key]
 
     def end_offsets(self, voters: VoterSet) -> dict[int, int]:
-        """Flushed log end offset of each voter that has fetched in this epoch."""
+        """Return the flushed log end offset of each voter that has fetched in this epoch."""
         return {
             node_id: replica.end_offset
             for (node_id, directory_id), replica in self.replica_states.items()
@@ -114,7 +116,7 @@ class LeaderState:
         }
 
     def update_high_watermark(self, voters: VoterSet) -> bool:
-        """Move the high watermark to what a majority of the voters has; whether it has moved."""
+        """Advance the high watermark to the majority's offset, and return whether it changed."""
         committed = majority_offset(self.end_offsets(voters), voters)
         if committed <= self.epoch_start_offset or committed <= self.high_watermark:
             return False
@@ -122,8 +124,9 @@ class LeaderState:
         return True
 
     def resignation_ms(self, check_quorum_timeout_ms: int, voters: VoterSet) -> int:
-        """When this leader has to resign unless voters fetch before: then no majority, itself
-        included, will have fetched for the check-quorum timeout.
+        """Return the time at which the leader must resign unless more fetches arrive.
+
+        This is one check-quorum timeout after it last heard from a majority, counting itself.
         """
         last_fetch_ms = dict.fromkeys(voters.ids, self.start_ms)
         for (node_id, directory_id), replica in self.replica_states.items():

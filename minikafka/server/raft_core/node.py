@@ -1,8 +1,9 @@
-"""The raft machine of one node: `step(event, now_ms) -> Effects`.
+"""The Raft state machine of one node, driven by `step(event, now_ms) -> Effects`.
 
-It reads its log through `ReplicatedLog`, and writes it only by effects. Before the next step the
-host has carried out the effects of the last one, with two exceptions: the log is flushed in the
-background, which ends in `Flushed`, and requests end in `ResponseReceived` or `RequestFailed`.
+The node reads its log through `ReplicatedLog` and writes to it only through effects. The driver
+executes each step's effects before the next step, with two exceptions. Log flushes run in the
+background and complete with `Flushed`. Requests complete with `ResponseReceived` or
+`RequestFailed`.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ if TYPE_CHECKING:
 
 
 class RaftNode:
-    """One node of the quorum, a voter or an observer; `states.py` has its states.
+    """A voter or observer in the metadata quorum. Its states are defined in `states.py`.
 
     `random` returns numbers in [0, 1). `listener_name` is the listener that a new voter must have.
     """
@@ -102,7 +103,7 @@ class RaftNode:
         self._voter_changes = VoterChanges(self._quorum, listener_name)
         self._own_voter = OwnVoter(self._quorum, auto_join=auto_join)
 
-    # --- what the host may read
+    # --- state that the driver may read
 
     @property
     def node_id(self) -> int:
@@ -122,7 +123,7 @@ class RaftNode:
 
     @property
     def leader_id(self) -> int:
-        """The leader of this epoch, -1 if this node knows none."""
+        """The id of the current epoch's leader, or -1 if it is unknown."""
         return self._quorum.state.leader_id
 
     @property
@@ -131,7 +132,7 @@ class RaftNode:
 
     @property
     def leader_state(self) -> LeaderState | None:
-        """None while this node does not lead."""
+        """The leader state, or None if this node is not the leader."""
         state = self._quorum.state
         return state if isinstance(state, LeaderState) else None
 
@@ -144,38 +145,40 @@ class RaftNode:
         return self._quorum.voter_set_history.kraft_version
 
     def voters_before(self, end_offset: int) -> tuple[int, VoterSet]:
-        """(kraft.version, voters) after all records below `end_offset`."""
+        """Return the kraft.version and the voter set that result from all records below
+        `end_offset`.
+        """
         return self._quorum.voter_set_history.voters_before(end_offset)
 
     @property
     def initial_high_watermark(self) -> int:
-        """The first that a leader has told this node, or that it has reached as one; else -1."""
+        """The first leader high watermark that this node saw since startup, or -1 if none yet."""
         return self._quorum.initial_high_watermark
 
     @property
     def high_watermark(self) -> int:
-        """-1 while it is unknown: a new leader knows it when a record of its epoch is committed."""
+        """The high watermark, or -1 if unknown, as on a new leader before its first commit."""
         state = self.leader_state
         return self._quorum.high_watermark if state is None else state.high_watermark
 
     @property
     def needs_flush(self) -> bool:
-        """Whether the log has records that no `Flushed` has covered."""
+        """Whether the log contains records that no `Flushed` event has confirmed yet."""
         return self._quorum.flushed_offset < self._quorum.next_offset
 
     def can_upgrade_kraft_version(self, level: int) -> bool:
-        """Whether `KRaftVersionUpgradeRequested` may follow."""
+        """Return whether this node can upgrade the quorum to kraft.version `level` now."""
         return self._voter_changes.voters_for_upgrade(level) is not None
 
     def endpoint_of(self, node_id: int) -> tuple[str, int] | None:
-        """(host, port) of another node, from the voter set or from a response that named it."""
+        """Return another node's (host, port) from the voter set or an earlier response, or None."""
         quorum = self._quorum
         return quorum.voters.endpoint_of(node_id) or quorum.endpoints.get(node_id)
 
     # --- steps
 
     def step(self, event: Event, now_ms: int) -> Effects:
-        """Handle `event` and whatever is due at `now_ms` (monotonic)."""
+        """Process `event` and any expired timers, and return the effects. `now_ms` is monotonic."""
         quorum = self._quorum
         quorum.now_ms = now_ms
         was_leader = self.is_leader
@@ -262,7 +265,7 @@ class RaftNode:
             self._own_voter.handle_update_response(request, response)
 
     def _learn_higher_epoch(self, response: object) -> None:
-        """From a response to BeginQuorumEpoch or EndQuorumEpoch."""
+        """Move to a higher epoch if a BeginQuorumEpoch or EndQuorumEpoch response reports one."""
         topics = getattr(response, "topics", None)
         if topics and topics[0].partitions:
             data = topics[0].partitions[0]

@@ -1,10 +1,10 @@
-"""What a node sends to the leader about its own place among the voters.
+"""Sends the requests that keep this node's own entry in the voter set up to date.
 
-- A voter sends UpdateRaftVoter when its record does not have its present endpoints or supported
-  kraft.versions. With kraft.version 0 there is no record: it sends it to every new leader, which
-  needs it for the upgrade to kraft.version 1.
-- With `controller.quorum.auto.join.enable` a controller that is no voter joins them (KIP-1186): it
-  removes the voter that it was with a former directory, then adds itself.
+- A voter sends UpdateRaftVoter if its entry lacks its current endpoints or supported kraft.version
+  range. With kraft.version 0 there are no entries, so it sends the request to every new leader,
+  which needs the details to upgrade to kraft.version 1.
+- With `controller.quorum.auto.join.enable`, a controller that is not a voter adds itself
+  (KIP-1186). It first removes any entry that has its node id and an old directory id.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class OwnVoter:
-    """Sends nothing unless the node follows a leader."""
+    """Updates or adds this node's voter entry. It is active only while following a leader."""
 
     def __init__(self, quorum: QuorumState, *, auto_join: bool) -> None:
         self._quorum = quorum
@@ -37,7 +37,9 @@ class OwnVoter:
         self._updated_epoch = -1
 
     def maybe_send_request(self) -> None:
-        """Send what is needed, and again after each fetch timeout until it has had an effect."""
+        """Send any request that is needed, repeating it once per fetch timeout until it takes
+        effect.
+        """
         quorum = self._quorum
         state = quorum.state
         is_following = isinstance(state, FollowerState) and state.has_fetched_from_leader
@@ -61,7 +63,8 @@ class OwnVoter:
             return update_raft_voter_request(quorum.cluster_id, quorum.epoch, own)
         if is_static or voters.has_replica_key(quorum.key):
             return None
-        if not self._auto_join or not is_caught_up:  # the leader adds no voter that lags behind
+        # The leader rejects a new voter that lags behind.
+        if not self._auto_join or not is_caught_up:
             return None
         if quorum.node_id in voters:
             former = quorum.node_id, voters.directory_of(quorum.node_id)

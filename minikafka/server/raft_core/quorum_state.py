@@ -1,7 +1,7 @@
-"""The state that this node is in, how it moves to another, and where its log ends.
+"""Holds a node's current Raft state and log position, and performs state transitions.
 
-`Elections`, `Follower`, `Leader` and the others share one `QuorumState`: they read it, change it by
-its methods, and leave in `effects` what the host has to do.
+`Elections`, `Follower`, `Leader` and the other roles share one `QuorumState`. They change it
+through its methods and add work for the driver to `effects`.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ if TYPE_CHECKING:
 
 
 class ReplicatedLog(Protocol):
-    """The metadata log as it is at the beginning of a step. It is written by effects only."""
+    """A read-only view of the metadata log as it was at the start of the current step."""
 
     @property
     def log_start_offset(self) -> int:
-        """The first offset in the log; what was before it is in a snapshot."""
+        """The first offset in the log. Earlier records are covered by a snapshot."""
         ...
 
     @property
@@ -55,24 +55,30 @@ class ReplicatedLog(Protocol):
 
     @property
     def last_epoch(self) -> int:
-        """The epoch of the last batch, else of the snapshot before the log, else 0."""
+        """The epoch of the last batch, or of the latest snapshot if the log is empty, or else 0."""
         ...
 
     @property
     def latest_snapshot(self) -> tuple[int, int] | None:
-        """(end offset, epoch) of the newest snapshot of this node."""
+        """The (end offset, epoch) of this node's newest snapshot, or None if it has no snapshot."""
         ...
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """(largest epoch in the log that is ≤ `epoch`, its end offset); (-1, log start) if none."""
+        """Return the largest epoch in the log that does not exceed `epoch`, and its end offset.
+
+        Return (-1, log start offset) if there is no such epoch.
+        """
         ...
 
 
 class QuorumState:
-    """The part that is shared; `random` returns numbers in [0, 1).
+    """The state that all Raft roles of a node share.
 
-    `next_offset` is where the log ends once this step's writes are done, `flushed_offset` how much
-    of it is on disk. `endpoints` has addresses of leaders that the voter set does not tell.
+    Attributes:
+        random: Returns random numbers in [0, 1).
+        next_offset: The log end offset after the current step's writes.
+        flushed_offset: The offset up to which the log is on disk.
+        endpoints: Leader addresses learned from messages, for leaders outside the voter set.
     """
 
     def __init__(
@@ -100,24 +106,24 @@ class QuorumState:
         self.fetch_sizes = fetch_sizes or FetchSizes()
         self.now_ms = 0
         self.next_offset = log.log_end_offset
-        self.flushed_offset = -1  # what a former process wrote need not be on disk yet
+        self.flushed_offset = -1  # The previous process may not have flushed its writes.
         self.high_watermark = UNKNOWN_OFFSET
         self.initial_high_watermark = UNKNOWN_OFFSET
         self.endpoints: dict[int, tuple[str, int]] = {}
         self.effects = EffectsBuilder(election_state)
         self.resigned_epoch = -1
-        """The latest epoch whose leader has resigned: whoever still names it is out of date."""
+        """The latest epoch whose leader has resigned. Messages naming that leader are stale."""
         self.state: EpochState = self._initial_state(election_state)
 
     def _initial_state(self, stored: ElectionState) -> EpochState:
-        # If the file was lost or is old, the node must not go back to an epoch that its log has.
+        # If the file is missing or stale, the node must not return to an epoch older than its log.
         if self.log.last_epoch > stored.epoch:
             return UnattachedState(self.log.last_epoch)
         if stored.leader_id == self.node_id:
             return ResignedState(stored.epoch, self.node_id)
         voted_key = VotedKey(stored.voted_id, stored.voted_directory_id)
         if voted_key.is_nobody and stored.leader_id != NOBODY:
-            voted_key = VotedKey(stored.leader_id)  # see `voted_key`
+            voted_key = VotedKey(stored.leader_id)  # See `voted_key`.
         return UnattachedState(stored.epoch, voted_key)
 
     # --- this node and the others
@@ -127,7 +133,10 @@ class QuorumState:
         return self.node_id, self.directory_id
 
     def is_own_key(self, voter_id: int, directory_id: UUID) -> bool:
-        """Whether the request is for this replica; an absent id (-1) or directory matches."""
+        """Return whether a request is addressed to this replica.
+
+        An unset id or directory matches.
+        """
         is_own_directory = directory_id in (NO_DIRECTORY, self.directory_id)
         return voter_id in (-1, self.node_id) and is_own_directory
 
@@ -141,7 +150,7 @@ class QuorumState:
 
     @property
     def can_become_candidate(self) -> bool:
-        """Whether this node starts an election when there is no leader."""
+        """Whether this node may start an election when there is no leader."""
         return self.voter_set_history.may_still_be_voter(self.key, self.high_watermark)
 
     @property
@@ -150,17 +159,19 @@ class QuorumState:
 
     @property
     def committed_end_offset(self) -> int:
-        """Everything below is committed: by the high watermark, or because a snapshot has it."""
+        """The offset below which all records are known to be committed, including by a snapshot."""
         snapshot = self.log.latest_snapshot
         return max(self.high_watermark, UNKNOWN_OFFSET if snapshot is None else snapshot[0])
 
     @property
     def own_voter(self) -> Voter:
-        """What the voters' record should say of this node."""
+        """The entry that the voter set should contain for this node."""
         return Voter(self.node_id, self.directory_id, self.own_endpoints, KRAFT_VERSIONS)
 
     def voters_with_own_update(self) -> VoterSet:
-        """The voters, with this node's present endpoints if it is one of them by record."""
+        """Return the voter set with this node's entry, if it has one, updated to its current
+        details.
+        """
         if not self.own_endpoints or not self.voters.has_replica_key(self.key):
             return self.voters
         return self.voters.with_voter(self.own_voter)
@@ -180,7 +191,7 @@ class QuorumState:
     # --- transitions
 
     def transition_to(self, state: EpochState) -> None:
-        """Change the state; a leader that stops leading tells its host."""
+        """Switch to `state`, and notify the driver if this node stops being the leader."""
         before = self.state
         assert type(state) in TRANSITIONS[type(before)], (
             f"no transition from {type(before).__name__} to {type(state).__name__}"
@@ -191,8 +202,9 @@ class QuorumState:
             self.effects.apply(Deposed(before.epoch))
 
     def transition_to_unattached(self, epoch: int, *, timeout_ms: int | None = None) -> None:
-        """Have no leader in `epoch`; a voter starts an election after `timeout_ms` (by default a
-        random election timeout).
+        """Enter `epoch` without a known leader.
+
+        A voter starts an election after `timeout_ms`, which defaults to a random election timeout.
         """
         if timeout_ms is None:
             timeout_ms = self.timeouts.random_election_timeout_ms(self.random)
@@ -205,8 +217,10 @@ class QuorumState:
         self.transition_to(FollowerState(epoch, leader_id, voted_key, deadline_ms))
 
     def voted_key(self) -> VotedKey:
-        """Whom this node has voted for in its epoch. A leader that it has followed counts as voted
-        for, since nobody else may be elected in that epoch.
+        """Return the replica that this node has voted for in the current epoch.
+
+        Following a leader counts as a vote for that leader, because no other node may be elected in
+        the same epoch.
         """
         state = self.state
         if isinstance(state, (LeaderState, ResignedState)):
@@ -218,13 +232,15 @@ class QuorumState:
     def maybe_transition(
         self, leader_id: int, epoch: int, endpoint: tuple[str, int] | None = None
     ) -> None:
-        """Follow what another node says of leader (NOBODY if it knows none) and epoch, if it is
-        news: a higher epoch, or the leader of this one.
+        """Adopt the leader and epoch that another node reported, if they are new information.
+
+        They are new if the epoch is higher, or if this node did not know the current epoch's
+        leader. `leader_id` is NOBODY if the other node knows of no leader.
         """
         if leader_id >= 0 and endpoint is not None:
             self.endpoints[leader_id] = endpoint
         if leader_id == self.node_id:
-            leader_id = NOBODY  # this node led that epoch before it restarted
+            leader_id = NOBODY  # This node led that epoch before it restarted.
         if epoch > self.epoch:
             if leader_id >= 0:
                 self.transition_to_follower(leader_id, epoch)
@@ -248,7 +264,7 @@ class QuorumState:
         self.next_offset += batch.record_count
 
     def truncate(self, end_offset: int) -> None:
-        """Remove what is at `end_offset` and behind it, and the voter sets that were there."""
+        """Remove all records and voter set changes at or after `end_offset`."""
         assert end_offset >= self.committed_end_offset, "committed records are never truncated"
         self.effects.truncate(end_offset)
         self.next_offset = end_offset
@@ -256,7 +272,10 @@ class QuorumState:
         self.voter_set_history.truncate(end_offset)
 
     def learn_leaders_high_watermark(self, high_watermark: int) -> None:
-        """The first that is known has all below it that was committed before this node started."""
+        """Remember the first leader high watermark that this node sees.
+
+        It covers all records that were committed before this node started.
+        """
         if self.initial_high_watermark == UNKNOWN_OFFSET:
             self.initial_high_watermark = high_watermark
 

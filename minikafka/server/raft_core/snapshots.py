@@ -1,11 +1,15 @@
-"""Snapshots of the metadata log: `<20-digit end offset>-<10-digit epoch>.checkpoint` (KIP-630).
+"""The file format of metadata snapshots (KIP-630).
 
-A snapshot has the state after all records below its end offset; its epoch is that of the last one.
-It is laid out as a log: a control batch with the header (and, with dynamic voters, kraft.version
-and the voters), batches of metadata records, a control batch with the footer. A file without a
-footer is incomplete. Formatting writes two files of this form: `bootstrap.checkpoint`, the first
-metadata records of the cluster, and with dynamic voters the snapshot of end offset 0 and epoch 0,
-which has nothing but the voters.
+A snapshot is named `<20-digit end offset>-<10-digit epoch>.checkpoint`. It holds the state after
+all records below its end offset, and has the epoch of the last of those records.
+
+The file consists of record batches. It starts with a control batch that holds the header and, with
+dynamic voters, kraft.version and the voter set. The metadata records follow, and then a control
+batch with the footer. A file without a footer is incomplete.
+
+Formatting a directory writes `bootstrap.checkpoint` in this format, with the cluster's first
+metadata records. With dynamic voters, it also writes a snapshot with end offset 0 and epoch 0 that
+contains only the voter set.
 """
 
 from __future__ import annotations
@@ -47,7 +51,7 @@ def snapshot_name(end_offset: int, epoch: int) -> str:
 
 
 def parse_snapshot_name(name: str) -> tuple[int, int] | None:
-    """(end offset, epoch) of such a file name; None for any other."""
+    """Return the (end offset, epoch) in a snapshot's file name, or None for other file names."""
     stem = name.removesuffix(SUFFIX)
     end_offset, dash, epoch = stem.partition("-")
     if stem == name or not dash or not (end_offset.isdecimal() and epoch.isdecimal()):
@@ -56,7 +60,7 @@ def parse_snapshot_name(name: str) -> tuple[int, int] | None:
 
 
 class Snapshot:
-    """Encoded metadata records in `values`; `voters` only with dynamic voters."""
+    """A snapshot's content. `values` holds encoded records, and `voters` is None if static."""
 
     __slots__ = ("kraft_version", "last_contained_ms", "values", "voters")
 
@@ -74,7 +78,7 @@ class Snapshot:
         self.voters = voters
 
     def encode(self, *, epoch: int, wall_ms: int) -> bytes:
-        """The file's bytes; `epoch` is that of every batch."""
+        """Return the bytes of the snapshot file, with `epoch` as the leader epoch of every batch."""
         opening: list[ControlRecord] = [
             (
                 SNAPSHOT_HEADER,
@@ -101,7 +105,7 @@ class Snapshot:
 
     @classmethod
     def decode(cls, data: bytes) -> Snapshot:
-        """ValueError if the file is damaged or has no footer."""
+        """Parse a snapshot file. Raises `ValueError` if it is corrupt or has no footer."""
         snapshot = cls([])
         values: list[Buffer] = []
         complete = False
@@ -126,7 +130,7 @@ class Snapshot:
         return snapshot
 
     def _read_control_record(self, control: ControlRecord | None) -> bool:
-        """Whether it is the footer."""
+        """Apply a control record to this snapshot, and return whether the record is the footer."""
         message = None if control is None else control[1]
         if isinstance(message, SnapshotHeaderRecord):
             self.last_contained_ms = message.last_contained_log_timestamp
@@ -140,7 +144,7 @@ class Snapshot:
 def control_batch(
     records: Iterable[ControlRecord], *, base_offset: int, epoch: int, wall_ms: int
 ) -> Buffer:
-    """An encoded batch of control records."""
+    """Encode control records as one batch."""
     return build_batch(
         [(wall_ms, *encode_control_record(record), ()) for record in records],
         base_offset=base_offset,

@@ -1,27 +1,26 @@
-"""The states of a node, and what leads from one to the next.
+"""The Raft states of a node and the transitions between them.
 
     from          on                                                       to
-    Unattached    election timeout (a voter)                               Prospective
-                  start as the only voter                                  Candidate (epoch + 1)
+    Unattached    election timeout (voters only)                           Prospective
+                  startup as the only voter                                Candidate (epoch + 1)
                   the leader of the epoch becomes known                    Follower
-    Prospective   a majority would vote for it (pre-vote, KIP-996)         Candidate (epoch + 1)
-                  a majority would not, or election timeout                Follower or Unattached
-    Candidate     a majority has voted for it, itself included             Leader
-                  a majority has not, or election timeout                  Prospective, after
-                  backoff
-    Follower      fetch timeout (a voter)                                  Prospective
-                  its leader resigns                                       Unattached
-    Leader        check-quorum timeout, or the node is about to stop       Resigned
+    Prospective   a majority grants the pre-vote (KIP-996)                 Candidate (epoch + 1)
+                  a majority rejects it, or election timeout               Follower or Unattached
+    Candidate     a majority, including itself, grants the vote            Leader
+                  a majority rejects it, or election timeout; then backoff Prospective
+    Follower      fetch timeout (voters only)                              Prospective
+                  the leader resigns                                       Unattached
+    Leader        check-quorum timeout, or shutdown                        Resigned
     Resigned      election timeout                                         Unattached (epoch + 1)
-                  start as the only voter                                  Candidate (epoch + 1)
+                  startup as the only voter                                Candidate (epoch + 1)
     any           a higher epoch is seen                                   Unattached or Follower
 
-A node starts as the file `quorum-state` says: Resigned if it was the leader of that epoch, else
-Unattached. It does not lead the same epoch again, because the end of its log may have been lost.
+A node starts as Resigned if the `quorum-state` file names it as the leader, and otherwise as
+Unattached. It never leads the same epoch again, because it may have lost the end of its log.
 
-Every state belongs to one epoch. A change of epoch, vote or leader is in the file before any
-message that follows from it is sent. An observer (a node that does not vote) is Unattached or
-Follower. `TRANSITIONS` is the table as data; `QuorumState` allows nothing else.
+Every state belongs to one epoch. A change of epoch, vote or leader is written to the file before
+any resulting message is sent. An observer (a node that does not vote) is always Unattached or
+Follower. `QuorumState` allows only the transitions in `TRANSITIONS`.
 """
 
 from __future__ import annotations
@@ -53,7 +52,9 @@ class VotedKey:
         return self.node_id == NOBODY
 
     def matches(self, node_id: int, directory_id: UUID) -> bool:
-        """Whether it is this replica, as far as both directories are known."""
+        """Return whether the vote went to this replica. Directory ids are compared if both are
+        known.
+        """
         known = NO_DIRECTORY not in (self.directory_id, directory_id)
         return self.node_id == node_id and (not known or self.directory_id == directory_id)
 
@@ -62,9 +63,9 @@ NOT_VOTED: Final = VotedKey()
 
 
 class UnattachedState:
-    """Knows no leader of its epoch, and may have voted in it.
+    """The state of a node that knows of no leader in its epoch. It may already have voted.
 
-    `voters_without_leader` have answered that they know none either.
+    `voters_without_leader` holds the nodes that have reported that they know of no leader either.
     """
 
     def __init__(
@@ -85,7 +86,7 @@ class UnattachedState:
 
 
 class ResignedState:
-    """Has led this epoch and has stopped leading it."""
+    """The state of a node that was the leader of its epoch and has resigned."""
 
     def __init__(self, epoch: int, node_id: int, deadline_ms: int = NEVER) -> None:
         self.epoch = epoch
@@ -101,10 +102,11 @@ class ResignedState:
 
 
 class _EpochElection:
-    """The votes, or pre-votes, that a node has got so far."""
+    """Counts the votes or pre-votes that a node has received in one election."""
 
     def __init__(self, node_id: int, deadline_ms: int) -> None:
-        self.granting_voters = {node_id: None}  # ordered: the LeaderChange record lists them
+        # The dict keeps the order for the LeaderChange record.
+        self.granting_voters = {node_id: None}
         self.rejecting_voters: set[int] = set()
         self.deadline_ms = deadline_ms
 
@@ -115,17 +117,17 @@ class _EpochElection:
             self.rejecting_voters.add(node_id)
 
     def is_vote_granted(self, voters: VoterSet) -> bool:
-        """By a majority."""
+        """Return whether a majority of the voters has granted its vote."""
         return sum(node_id in self.granting_voters for node_id in voters.ids) >= voters.majority
 
     def is_vote_rejected(self, voters: VoterSet) -> bool:
-        """By so many that the others are no majority."""
+        """Return whether so many voters have rejected the node that it cannot win."""
         rejecting = sum(node_id in self.rejecting_voters for node_id in voters.ids)
         return len(voters) - rejecting < voters.majority
 
 
 class ProspectiveState(_EpochElection):
-    """Asks who would vote for it, without raising the epoch yet (pre-vote, KIP-996)."""
+    """The state of a node that is requesting pre-votes before it increments the epoch (KIP-996)."""
 
     def __init__(
         self, epoch: int, node_id: int, leader_id: int, voted_key: VotedKey, deadline_ms: int
@@ -141,9 +143,9 @@ class ProspectiveState(_EpochElection):
 
 
 class CandidateState(_EpochElection):
-    """Has voted for itself in a new epoch and asks for votes.
+    """The state of a node that has voted for itself in a new epoch and is requesting votes.
 
-    `is_backing_off`: the election is lost, and the next pre-vote starts at `deadline_ms`.
+    If `is_backing_off` is true, the node has lost and starts the next pre-vote at `deadline_ms`.
     """
 
     def __init__(self, epoch: int, node_id: int, directory_id: UUID, deadline_ms: int) -> None:
@@ -166,11 +168,13 @@ class CandidateState(_EpochElection):
 
 
 class FollowerState:
-    """Fetches from the leader of its epoch.
+    """The state of a node that fetches from the leader of its epoch.
 
-    `has_fetched_from_leader`: in this epoch, so the leader was alive. `leader_refused_connection`:
-    since then nobody listens at the leader's address, so its process is gone. `is_caught_up`: the
-    last fetch brought no records.
+    Attributes:
+        has_fetched_from_leader: Whether a fetch has succeeded in this epoch.
+        leader_refused_connection: Whether the leader has refused a connection since the last
+            successful fetch, which means that its process has exited.
+        is_caught_up: Whether the last fetch returned no new records.
     """
 
     def __init__(self, epoch: int, leader_id: int, voted_key: VotedKey, deadline_ms: int) -> None:
@@ -184,7 +188,7 @@ class FollowerState:
 
     @property
     def has_live_leader(self) -> bool:
-        """Reason to refuse a pre-vote."""
+        """Whether the leader appears to be alive, in which case this node rejects pre-votes."""
         return self.has_fetched_from_leader and not self.leader_refused_connection
 
     def election_state(self) -> ElectionState:

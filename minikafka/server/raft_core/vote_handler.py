@@ -1,4 +1,4 @@
-"""Answers the votes and pre-votes that other nodes ask for."""
+"""Handles the vote and pre-vote requests of other nodes."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 
 
 class VoteHandler:
-    """Grants one vote in each epoch; a pre-vote promises nothing."""
+    """Grants at most one vote per epoch. Pre-votes are not binding, so they are not limited."""
 
     def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum
 
     def handle_vote_request(self, token: object, request: VoteRequest) -> None:
-        """Another node asks for a vote or a pre-vote."""
+        """Grant or reject another node's request for a vote or a pre-vote."""
         quorum = self._quorum
         asked = request.topics[0].partitions[0]
         error = self._vote_request_error(request)
@@ -51,7 +51,7 @@ class VoteHandler:
         return ErrorCode.NONE
 
     def _would_grant_vote(self, asked: VoteRequestPartitionData) -> bool:
-        """The answer to a pre-vote, which promises nothing."""
+        """Return whether to grant a pre-vote. This does not change the node's state."""
         state = self._quorum.state
         if isinstance(state, LeaderState):
             return False
@@ -74,6 +74,8 @@ class VoteHandler:
         return True
 
     def _is_log_up_to_date(self, asked: VoteRequestPartitionData) -> bool:
-        """Whether the candidate's log has at least what this node's has (Raft §5.4.1)."""
+        """Return whether the candidate's log is at least as up to date as this node's (Raft
+        §5.4.1).
+        """
         log = self._quorum.log
         return (asked.last_offset_epoch, asked.last_offset) >= (log.last_epoch, log.log_end_offset)

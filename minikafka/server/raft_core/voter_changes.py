@@ -1,11 +1,11 @@
-"""The leader adds, removes and updates voters (KIP-853), and upgrades kraft.version to 1.
+"""Lets the leader add, remove and update voters (KIP-853), and upgrade kraft.version to 1.
 
-A change is a KRaftVoters record, whose set is in force as soon as it is appended. Consecutive sets
-must therefore have a majority in common: they differ by one voter, and a change is accepted only
-when the last one and a record of this epoch are committed. Otherwise the new set could be based on
-one of a former leader that is truncated later.
+Each change is a KRaftVoters record, which takes effect as soon as it is appended. The majorities of
+consecutive voter sets must therefore overlap, so each change affects only one voter. A change is
+accepted only after the previous change and a record of the current epoch are committed. Otherwise
+it could build on an earlier leader's change that is later truncated.
 
-A new voter must have caught up with the log, or commits would wait until it has.
+A new voter must have caught up with the log, because commits would otherwise have to wait for it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.quorum_state import QuorumState
     from minikafka.server.raft_core.voters import ReplicaKey
 
-# Error messages are those of Apache Kafka, word for word.
+# These error messages match Apache Kafka's exactly.
 _NOT_SUPPORTED: Final = "Cluster doesn't support {} voter because the kraft.version feature is {}"
 _PREVIOUS: Final = "Request timed out waiting for leader to handle previous voter change request"
 _NO_HIGH_WATERMARK: Final = (
@@ -41,7 +41,7 @@ _NO_HIGH_WATERMARK: Final = (
 
 
 class _PendingChange:
-    """`offset` is that of its record, UNKNOWN_OFFSET until it is appended."""
+    """A voter change in progress. `offset` is UNKNOWN_OFFSET until its record is appended."""
 
     __slots__ = ("deadline_ms", "offset", "request", "token")
 
@@ -58,7 +58,7 @@ class _PendingChange:
 
 
 class VoterChanges:
-    """Accepts one change at a time, and none while the node does not lead."""
+    """Handles voter changes one at a time, and rejects them while this node is not the leader."""
 
     def __init__(self, quorum: QuorumState, listener_name: str) -> None:
         self._quorum = quorum
@@ -68,7 +68,7 @@ class VoterChanges:
     # --- adding
 
     def handle_add_voter(self, token: object, request: AddRaftVoterRequest) -> None:
-        """Check the request, then ask the new voter for its supported kraft.version."""
+        """Validate an AddRaftVoter request, then ask the new voter for its kraft.version range."""
         quorum = self._quorum
         key = (request.voter_id, request.voter_directory_id)
         endpoint = next((e for e in request.listeners if e.name == self._listener_name), None)
@@ -101,7 +101,7 @@ class VoterChanges:
         quorum.effects.send(SendApiVersions(request.voter_id, endpoint.host, endpoint.port))
 
     def handle_api_versions(self, event: ApiVersionsReceived) -> None:
-        """Append the new voter set, if the voter supports the kraft.version and has caught up."""
+        """Append the new voter set if the voter supports the kraft.version and has caught up."""
         quorum, pending = self._quorum, self._pending
         if pending is None or pending.offset >= 0 or not isinstance(quorum.state, LeaderState):
             return
@@ -144,7 +144,10 @@ class VoterChanges:
     # --- removing
 
     def handle_remove_voter(self, token: object, request: RemoveRaftVoterRequest) -> None:
-        """Append the set without the voter. A leader that removes itself leads until the commit."""
+        """Append a voter set without the given voter.
+
+        A leader that removes itself keeps leading until the change is committed.
+        """
         quorum = self._quorum
         key = (request.voter_id, request.voter_directory_id)
         if not isinstance(quorum.state, LeaderState):
@@ -173,7 +176,7 @@ class VoterChanges:
     # --- updating
 
     def handle_update_voter(self, token: object, request: UpdateRaftVoterRequest) -> None:
-        """A voter has other endpoints, or supports other versions, than its record says."""
+        """Record a voter's new endpoints or new range of supported kraft.version levels."""
         quorum = self._quorum
         error = self._update_error(request)
         if not error:
@@ -210,7 +213,7 @@ class VoterChanges:
         if not feature.min_supported_version <= version <= feature.max_supported_version:
             return ErrorCode.INVALID_REQUEST
         if version == 0:
-            # Static voters: nothing is appended, so no other change need be committed before.
+            # With static voters nothing is appended, so earlier changes need not be committed.
             return (
                 ErrorCode.NONE if request.voter_id in quorum.voters else ErrorCode.VOTER_NOT_FOUND
             )
@@ -220,11 +223,13 @@ class VoterChanges:
         key = (request.voter_id, request.voter_directory_id)
         return ErrorCode.NONE if quorum.voters.has_replica_key(key) else ErrorCode.VOTER_NOT_FOUND
 
-    # --- kraft.version 0 → 1: static voters become records
+    # --- upgrading kraft.version from 0 (static voters) to 1 (voters in the log)
 
     def voters_for_upgrade(self, level: int) -> VoterSet | None:
-        """The voters with endpoints and directory ids. None unless this node leads, and each voter
-        has sent UpdateRaftVoter in this epoch and supports kraft.version `level`.
+        """Return the voter set to record when upgrading to kraft.version `level`.
+
+        Return None unless this node is the leader, and every voter supports `level` and has sent
+        UpdateRaftVoter in this epoch.
         """
         quorum = self._quorum
         state = quorum.state
@@ -238,8 +243,9 @@ class VoterChanges:
         return voters if can_upgrade else None
 
     def upgrade_kraft_version(self, level: int) -> None:
-        """Append kraft.version and the voters in one batch. The voters stay the same, so no other
-        change need be committed before.
+        """Append the new kraft.version and the voter set in one batch.
+
+        The membership stays the same, so earlier changes need not be committed first.
         """
         quorum = self._quorum
         voters = self.voters_for_upgrade(level)
@@ -249,10 +255,10 @@ class VoterChanges:
         quorum.append(ControlBatch(records, offset, quorum.epoch))
         quorum.voter_set_history.add(offset + 1, voters, level)
 
-    # --- one at a time
+    # --- tracking the pending change
 
     def _refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
-        """Why no voter can be changed now; (NONE, "") if one can."""
+        """Return the error that prevents a voter change now, or (NONE, "") if allowed."""
         history, high_watermark = self._quorum.voter_set_history, state.high_watermark
         if self._pending is not None:
             return ErrorCode.REQUEST_TIMED_OUT, _PREVIOUS
@@ -269,7 +275,7 @@ class VoterChanges:
         return ErrorCode.NONE, ""
 
     def _append(self, pending: _PendingChange | None, voters: VoterSet) -> None:
-        """Append the new voter set, which is in force at once."""
+        """Append the new voter set, which takes effect immediately."""
         quorum = self._quorum
         offset = quorum.next_offset
         quorum.append(ControlBatch((voters_record(voters),), offset, quorum.epoch))
@@ -278,8 +284,9 @@ class VoterChanges:
             pending.offset = offset
 
     def handle_high_watermark(self, high_watermark: int) -> bool:
-        """Respond when the change is committed. True if this leader has thereby been removed from
-        the voters, and must resign.
+        """Respond to the pending change if it is committed.
+
+        Return True if this leader's own removal is committed, in which case it must resign.
         """
         pending = self._pending
         if pending is not None and 0 <= pending.offset < high_watermark:
@@ -290,7 +297,7 @@ class VoterChanges:
         return NEVER if self._pending is None else self._pending.deadline_ms
 
     def tick(self) -> None:
-        """Respond after the request timeout; the change may still be committed later."""
+        """Fail the pending request if it has timed out. The change may still be committed later."""
         if self._quorum.now_ms >= self.deadline_ms():
             self._finish(ErrorCode.REQUEST_TIMED_OUT, ErrorCode.REQUEST_TIMED_OUT.message)
 
@@ -315,7 +322,7 @@ def _response(
 
 
 def _endpoints(request: AddRaftVoterRequest) -> str:
-    """In the notation of Apache Kafka's messages, as the next two."""
+    """Format the request's endpoints as Apache Kafka does in its error messages."""
     listed = [f"ListenerName({e.name})={e.host}/<unresolved>:{e.port}" for e in request.listeners]
     return f"Endpoints(endpoints={{{', '.join(listed)}}})"
 

@@ -1,4 +1,4 @@
-"""AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter (KIP-853)."""
+"""Builds the AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter messages (KIP-853)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def update_raft_voter_request(
     cluster_id: str | None, epoch: int, voter: Voter
 ) -> update_raft_voter.UpdateRaftVoterRequest:
-    """Tell the leader the present endpoints and supported kraft.versions of this voter."""
+    """Build a request that reports a voter's endpoints and kraft.version range to the leader."""
     lowest, highest = voter.kraft_versions
     return update_raft_voter.UpdateRaftVoterRequest(
         cluster_id=cluster_id,
@@ -35,7 +35,7 @@ def update_raft_voter_request(
 def add_raft_voter_request(
     cluster_id: str | None, voter: Voter, timeout_ms: int
 ) -> add_raft_voter.AddRaftVoterRequest:
-    """Ask to become a voter; the leader need not wait for the commit, which the sender will see."""
+    """Build a request to add `voter`. The leader responds without waiting for the commit."""
     return add_raft_voter.AddRaftVoterRequest(
         cluster_id=cluster_id,
         timeout_ms=timeout_ms,
@@ -52,7 +52,6 @@ def add_raft_voter_request(
 def remove_raft_voter_request(
     cluster_id: str | None, voter: ReplicaKey
 ) -> remove_raft_voter.RemoveRaftVoterRequest:
-    """Ask to remove `voter` from the voters."""
     node_id, directory_id = voter
     return remove_raft_voter.RemoveRaftVoterRequest(
         cluster_id=cluster_id, voter_id=node_id, voter_directory_id=directory_id

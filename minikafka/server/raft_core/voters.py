@@ -1,5 +1,7 @@
-"""The voters of the quorum. Static ones (kraft.version 0) are those of `controller.quorum.voters`,
-dynamic ones (kraft.version 1, KIP-853) those of the last KRaftVoters record in the log.
+"""The voter set of the metadata quorum and its history.
+
+Static voters (kraft.version 0) come from `controller.quorum.voters`. Dynamic voters (kraft.version
+1, KIP-853) come from the last KRaftVoters record in the log.
 """
 
 from __future__ import annotations
@@ -14,18 +16,19 @@ NO_DIRECTORY: Final = UUID(int=0)
 """The directory id of a static voter, which is identified by its node id alone."""
 
 KRAFT_VERSIONS: Final = (0, 1)
-"""(lowest, highest) kraft.version that is supported."""
+"""The lowest and highest kraft.version that this node supports."""
 
 VoterEndpoint = tuple[str, str, int]
-"""(listener name, host, port)"""
+"""A tuple of (listener name, host, port)."""
 
 ReplicaKey = tuple[int, UUID]
-"""(node id, directory id), NO_DIRECTORY if unknown"""
+"""A tuple of (node id, directory id). The directory id is NO_DIRECTORY if it is unknown."""
 
 
 class Voter:
-    """A voter is a node id *and* a directory: after the loss of its disk a node is another replica,
-    and has to be added again (KIP-853).
+    """A voter, identified by both its node id and its directory id (KIP-853).
+
+    A node that has lost its disk is a different replica and must be added to the voters again.
     """
 
     __slots__ = ("directory_id", "endpoints", "kraft_versions", "node_id")
@@ -55,7 +58,7 @@ class Voter:
 
 
 class VoterSet:
-    """Immutable; in the order in which the voters were given."""
+    """An immutable set of voters that keeps their original order."""
 
     __slots__ = ("_by_id",)
 
@@ -86,23 +89,23 @@ class VoterSet:
 
     @property
     def majority(self) -> int:
-        """How many voters are a majority."""
+        """The smallest number of voters that forms a majority."""
         return len(self._by_id) // 2 + 1
 
     def is_voter(self, node_id: int, directory_id: UUID) -> bool:
-        """Whether this replica is a voter; a directory that is unknown on either side matches."""
+        """Return whether the replica is a voter. An unknown directory id matches any directory."""
         voter = self._by_id.get(node_id)
         if voter is None:
             return False
         return directory_id == NO_DIRECTORY or voter.directory_id in (NO_DIRECTORY, directory_id)
 
     def has_replica_key(self, key: ReplicaKey) -> bool:
-        """Whether node id and directory id are both those of a voter."""
+        """Return whether a voter has exactly this node id and directory id."""
         voter = self._by_id.get(key[0])
         return voter is not None and voter.directory_id == key[1]
 
     def with_voter(self, voter: Voter) -> VoterSet:
-        """The same voters, with this one in place of the voter that has its id."""
+        """Return a copy of the set in which `voter` replaces the voter with the same node id."""
         return VoterSet((self._by_id | {voter.node_id: voter}).values())
 
     def directory_of(self, node_id: int) -> UUID:
@@ -110,7 +113,7 @@ class VoterSet:
         return NO_DIRECTORY if voter is None else voter.directory_id
 
     def endpoint_of(self, node_id: int) -> tuple[str, int] | None:
-        """(host, port) of the voter's first endpoint; static voters have none."""
+        """Return the (host, port) of a voter's first endpoint, or None if it has no endpoint."""
         voter = self._by_id.get(node_id)
         if voter is None or not voter.endpoints:
             return None
@@ -122,10 +125,10 @@ class VoterSet:
 
 
 class VoterSetHistory:
-    """Voter set and kraft.version by the offset of the record that changed them.
+    """The voter set and kraft.version at each offset of the log.
 
-    The last set is in force as soon as its record is appended, committed or not (KIP-853); when the
-    record is truncated, the former set is in force again.
+    A new voter set takes effect as soon as its record is appended, even before it is committed
+    (KIP-853). If the record is truncated, the previous set applies again.
     """
 
     __slots__ = ("_entries",)
@@ -143,19 +146,21 @@ class VoterSetHistory:
 
     @property
     def offset(self) -> int:
-        """Where the last change was written; -1 for the settings' or a snapshot's."""
+        """The offset of the last change, or -1 if the voters come from settings or a snapshot."""
         return self._entries[-1][0]
 
     def voters_before(self, end_offset: int) -> tuple[int, VoterSet]:
-        """(kraft.version, voters) after all records below `end_offset`, for a snapshot of these."""
+        """Return the kraft.version and voters to store in a snapshot that ends at `end_offset`."""
         for offset, kraft_version, voters in reversed(self._entries):
             if offset < end_offset:
                 return kraft_version, voters
         raise AssertionError("the first entry has offset -1")
 
     def may_still_be_voter(self, key: ReplicaKey, high_watermark: int) -> bool:
-        """Whether this replica votes by the last set, or by one that is still in force where later,
-        uncommitted records are missing: there an election may not be won without its vote.
+        """Return whether the replica is in the last committed voter set or in any later set.
+
+        Nodes that lack an uncommitted change still use an earlier set, so an election may depend on
+        this replica.
         """
         for offset, _, voters in reversed(self._entries):
             if voters.is_voter(*key):
@@ -165,7 +170,7 @@ class VoterSetHistory:
         return False
 
     def add(self, offset: int, voters: VoterSet | None, kraft_version: int | None) -> None:
-        """A record at `offset` changes the voters, kraft.version, or both; None is no change."""
+        """Record a change to the voters or kraft.version at `offset`. None keeps the old value."""
         self._entries.append(
             (
                 offset,
@@ -175,10 +180,10 @@ class VoterSetHistory:
         )
 
     def truncate(self, end_offset: int) -> None:
-        """The log has been truncated to `end_offset`."""
+        """Discard the changes at or after `end_offset`."""
         while len(self._entries) > 1 and self._entries[-1][0] >= end_offset:
             self._entries.pop()
 
     def reset(self, voters: VoterSet | None, kraft_version: int) -> None:
-        """A snapshot has replaced the log; it has no voters if they are static."""
+        """Restart the history from a snapshot. `voters` is None if the voters are static."""
         self._entries = [(-1, kraft_version, voters if voters is not None else self.voters)]

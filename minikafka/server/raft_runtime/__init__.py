@@ -1,6 +1,6 @@
-"""This node's part in the metadata quorum: runs the state machine of `raft` on disk and network.
+"""Runs the Raft state machine from `raft_core` on a real disk and network.
 
-`manager` is what the rest of the node uses. `driver` steps the state machine; `log`, `peers` and
-`request_handler` carry out its effects. `replay` applies records to image and controller,
-`snapshots` writes and removes snapshots, `storage` formats the log directories.
+The rest of the node uses `manager`. `driver` steps the state machine, and `log`, `peers` and
+`request_handler` execute its effects. `replay` applies records to the metadata image and the
+controller, `snapshots` writes and deletes snapshots, and `storage` formats the log directories.
 """

@@ -1,4 +1,4 @@
-"""Reads `__cluster_metadata-0`: its batches, decoded, and its newest snapshot."""
+"""Opens the metadata log, decodes its batches, and finds its newest snapshot."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ _READ_BYTES = 1 << 20
 
 
 class MetadataBatch(NamedTuple):
-    """One batch: metadata records, or control records of the quorum.
+    """A decoded batch of the metadata log, which holds either metadata or Raft control records.
 
-    `records` is None for a control batch; `kraft_version` and `voters` are what it has set.
+    For a control batch, `records` is None, and `kraft_version` and `voters` hold any new values
+    that it sets.
     """
 
     records: list[MetadataRecord] | None
@@ -48,13 +49,13 @@ class MetadataBatch(NamedTuple):
 def open_metadata_log(
     settings: BrokerSettings, disk: Disk, directory: str, wall_ms: int, keep_below: int = 0
 ) -> PartitionLog:
-    """The log of the metadata topic, made if it is not there; always checked from its start.
+    """Open or create the metadata log, and always validate it from the beginning.
 
-    CorruptLogError for damage before the offset `keep_below`.
+    Raises `CorruptLogError` if the log is corrupt before the offset `keep_below`.
     """
     disk.mkdir(directory, parents=True)
     identity = f"{directory}/{PARTITION_METADATA}"
-    # Not read here, but Apache Kafka does not start without it.
+    # minikafka does not read this file, but Apache Kafka does not start without it.
     if not disk.exists(identity) or not disk.read_bytes(identity):
         disk.replace(identity, encode_partition_metadata(METADATA_TOPIC_ID))
     return PartitionLog.open(
@@ -71,7 +72,7 @@ def open_metadata_log(
 
 
 def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
-    """Every batch from the one that begins at `offset` to the log's present end."""
+    """Yield every batch from `offset`, which must start a batch, to the current end of the log."""
     end_offset = log.log_end_offset
     while offset < end_offset:
         found = log.read(offset, _READ_BYTES, max_offset=end_offset, min_one_batch=True)
@@ -86,21 +87,22 @@ def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
 
 
 def decode_batches(data: Buffer) -> Iterator[MetadataBatch]:
-    """The whole batches that `data` begins with."""
+    """Decode and yield the complete batches at the start of `data`."""
     view = memoryview(data)
     for position, header in walk(data):
         yield _decode(header, view[position : position + header.size_bytes])
 
 
 def newest_snapshot(disk: Disk, directory: str) -> tuple[int, int, Snapshot] | None:
-    """(end offset, epoch, content) of the newest readable snapshot; None if there is none."""
+    """Return the (end offset, epoch, content) of the newest readable snapshot, or None."""
     names = [parse_snapshot_name(name) for name in disk.listdir(directory)]
     for end_offset, epoch in sorted((found for found in names if found), reverse=True):
         path = f"{directory}/{snapshot_name(end_offset, epoch)}"
         try:
             return end_offset, epoch, Snapshot.decode(disk.read_bytes(path))
         except ValueError:
-            # Not written to the end; the one before it and the log have the same records.
+            # The snapshot is incomplete. The previous snapshot and the log contain the same
+            # records.
             continue
     return None
 

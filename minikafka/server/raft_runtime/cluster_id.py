@@ -1,10 +1,10 @@
-"""Finds the cluster id for an empty directory when none is given (Kafka requires its user to).
+"""Determines the cluster id for an empty directory if the user gave none, as Kafka would require.
 
-- A sole voter makes up an id and creates a new cluster.
-- Otherwise the other controllers are asked (DescribeCluster).
-- If none answers, the voters of a static quorum derive the id from `controller.quorum.voters`: the
-  same on all of them, so that voters that start together on empty disks agree.
-- Everybody else waits until a controller answers: brokers, and nodes of a dynamic quorum.
+- A sole voter generates an id and creates a new cluster.
+- Any other node asks the controllers with DescribeCluster.
+- If no controller responds, a voter in a static quorum derives the id from
+  `controller.quorum.voters`. Voters that start together with empty disks thus get the same id.
+- Brokers and the nodes of a dynamic quorum wait until a controller responds.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _RETRY_S = 0.5
 
 
 async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> str:
-    """The id of the cluster that this node is to be a part of; for an empty disk."""
+    """Return the id of the cluster that a node with empty directories should join."""
     voters = settings.controller_quorum_voters
     addresses = _controllers(settings)
     is_waiting = False
@@ -56,13 +56,13 @@ async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> 
 
 
 def derived_cluster_id(voters: Sequence[Voter]) -> str:
-    """The same id on all nodes with these voters, in whatever order they are configured."""
+    """Return a cluster id that depends only on the set of voters, regardless of their order."""
     text = ",".join(f"{voter.id}@{voter.host}:{voter.port}" for voter in sorted(voters))
     return uuid_text(uuid5(_VOTERS_NAMESPACE, text))
 
 
 def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
-    """(host, port) of the other controllers that the settings name."""
+    """Return the (host, port) of each other controller in the settings."""
     voters = settings.controller_quorum_voters
     if voters:
         return [(voter.host, voter.port) for voter in voters if voter.id != settings.node_id]

@@ -1,10 +1,11 @@
-"""How much of its metadata log a node has seen committed, also before its last start (ADR 39).
+"""Remembers across restarts how much of the metadata log a node has seen committed (ADR 39).
 
-Raft keeps the high watermark in memory, because every leader has all that is committed. A leader
-that empty disks have elected has not, so two files lie beside the log, which Apache Kafka ignores:
+Raft keeps the high watermark only in memory, because it assumes that every leader has all committed
+records. That is false for a leader elected by voters with empty disks. The node therefore keeps two
+extra files next to the log, which Apache Kafka ignores:
 
-    committed-offset     `END_OFFSET EPOCH` of the last committed batch that has changed anything
-    metadata-conflict    why this node has left its quorum; removed when it is in one again
+    committed-offset     `END_OFFSET EPOCH` of the last committed batch that changed the metadata
+    metadata-conflict    the reason why this node left its quorum, removed when it rejoins
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ class LogPosition(NamedTuple):
 
 
 def read_committed(disk: Disk, directory: str) -> LogPosition:
-    """What `committed-offset` says; the log's beginning if it is missing or torn."""
+    """Return the position in `committed-offset`, or offset 0 if the file is missing or torn."""
     try:
         end_offset, epoch = disk.read_bytes(f"{directory}/{COMMITTED_FILE}").split()
         return LogPosition(int(end_offset), int(epoch))
@@ -46,26 +47,28 @@ def read_committed(disk: Disk, directory: str) -> LogPosition:
 
 
 class CommittedOffset:
-    """The log is known to be committed below `end_offset`.
+    """Tracks `end_offset`, below which the metadata log is known to be committed.
 
-    The file is written before a change is published, without an fsync: it outlives a kill. After a
-    loss of power it may be older or gone, like in a directory of Apache Kafka or of an earlier
-    version; `infer_from` then finds a lower bound in the log.
+    The file is written without an fsync before each change is published, so it survives a killed
+    process. It may be stale or missing after a power failure, or in a directory from Apache Kafka
+    or an earlier version. `infer_from` then derives a lower bound from the log.
     """
 
     def __init__(self, disk: Disk, directory: str, log: PartitionLog) -> None:
         self._disk = disk
         self._directory = directory
         self._is_failing = False
-        # In a copy of a running node's directory the file may be newer than the log.
+        # In a copy of a running node's directory, the file may be newer than the log.
         stored = read_committed(disk, directory)
         end_offset = min(stored.end_offset, log.log_end_offset)
         is_of_this_log = log.leader_epochs.at(end_offset - 1) == stored.epoch
         self.end_offset = end_offset if is_of_this_log else 0
 
     def infer_from(self, batch: MetadataBatch) -> None:
-        """A broker is unfenced only after it has seen its registration committed, whose offset is
-        its broker epoch. That holds even if `batch` itself is never committed.
+        """Raise the committed offset if `batch` proves that an earlier record was committed.
+
+        A broker is unfenced only after it has seen its registration committed, and the broker epoch
+        is the offset of that registration. This holds even if `batch` itself is never committed.
         """
         for record in batch.records or ():
             if isinstance(record, UnfenceBrokerRecord):
@@ -74,14 +77,14 @@ class CommittedOffset:
                 self.end_offset = max(self.end_offset, record.broker_epoch + 1)
 
     def advance(self, position: LogPosition) -> None:
-        """A change that ends there is committed. A write that fails is tried with the next one."""
+        """Store `position` as committed. If the write fails, the next change tries again."""
         if position.end_offset <= self.end_offset:
             return
         self.end_offset = position.end_offset
         self._write(COMMITTED_FILE, f"{position.end_offset} {position.epoch}")
 
     def note_conflict(self, text: str) -> None:
-        """Leave the reason for the node's end where tools find it."""
+        """Write the reason for the node's exit to `metadata-conflict`, where tools can find it."""
         self._write(CONFLICT_FILE, text)
 
     def forget_conflict(self) -> None:

@@ -1,4 +1,4 @@
-"""DescribeQuorum (55), answered by the node that leads the quorum."""
+"""Builds the DescribeQuorum response on the leader of the metadata quorum."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _METADATA_PARTITION: Final = 0
 _WITH_NODES: Final = 2
 _UNKNOWN: Final = -1
 OBSERVER_SESSION_MS: Final = 300_000
-"""Observers are listed for so long after their last fetch."""
+"""The time for which an observer stays listed after its last fetch."""
 
 
 def describe_quorum(
@@ -39,10 +39,10 @@ def describe_quorum(
     wall_ms: int,
     now_ms: int,
 ) -> DescribeQuorumResponse:
-    """The state of `__cluster_metadata-0`; error 3 for all other partitions.
+    """Describe `__cluster_metadata-0`. Other partitions get `UNKNOWN_TOPIC_OR_PARTITION`.
 
-    `image` has the endpoints of controllers. `wall_ms` and `now_ms` are the same moment by the wall
-    clock and by the loop's clock, which fetches are timed by.
+    `image` provides the controllers' endpoints. `wall_ms` and `now_ms` are the current wall-clock
+    and event loop times, which are needed to convert fetch times to timestamps.
     """
     asked = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
     if asked != [(METADATA_TOPIC, _METADATA_PARTITION)]:
@@ -68,7 +68,7 @@ def describe_quorum(
 
 
 class _Replicas:
-    """How far each replica is, as the leader knows it."""
+    """Converts the leader's view of each replica's progress to `ReplicaState` entries."""
 
     def __init__(
         self, node: RaftNode, log_end_offset: int, *, wall_ms: int, behind_ms: int
@@ -81,7 +81,10 @@ class _Replicas:
         self._known = [] if state is None else list(state.replica_states.items())
 
     def voter(self, voter: Voter, *, with_directory: bool) -> ReplicaState:
-        """A voter; if it is configured without a directory id, its latest process."""
+        """Describe a voter.
+
+        If it has no directory id, use the replica that fetched most recently.
+        """
         if voter.node_id == self._node.node_id:
             state = ReplicaState(
                 replica_id=voter.node_id,
@@ -104,7 +107,7 @@ class _Replicas:
         return state
 
     def observers(self, now_ms: int, *, with_directory: bool) -> list[ReplicaState]:
-        """Replicas that have fetched lately and are no voters."""
+        """Describe the replicas that have fetched recently and are not voters."""
         found = []
         for (node_id, directory_id), replica in self._known:
             is_lost = replica.last_fetch_ms < now_ms - OBSERVER_SESSION_MS
@@ -129,7 +132,7 @@ class _Replicas:
 
 
 def _node(voter: Voter, image: MetadataImage) -> Node:
-    """The endpoints of a voter: from the voters' record, else from its registration."""
+    """Return a voter's endpoints from the voter set, or else from its controller registration."""
     endpoints = list(voter.endpoints)
     registered = image.controllers.get(voter.node_id)
     if not endpoints and registered is not None:
@@ -146,7 +149,7 @@ def _empty_description(request: DescribeQuorumRequest) -> DescribeQuorumResponse
 
 
 def refuse_partitions(request: DescribeQuorumRequest, code: ErrorCode) -> DescribeQuorumResponse:
-    """The response with this error at every partition that the request names."""
+    """Return a response in which every requested partition has the error `code`."""
     return DescribeQuorumResponse(
         topics=[
             DescribeQuorumResponseTopicData(

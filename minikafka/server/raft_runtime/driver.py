@@ -1,12 +1,12 @@
-"""Steps the raft state machine and carries out its effects (Kafka's KafkaRaftClientDriver).
+"""Steps the Raft state machine and executes its effects (Kafka's KafkaRaftClientDriver).
 
-    requests ──┐                     ┌─ persist: quorum-state, log, chunks of snapshots
+    requests ──┐                     ┌─ persist: quorum-state, log, snapshot chunks
     responses ─┼─► queue ─► RaftNode ├─ send: requests (`peers`), responses (`request_handler`)
     timer ─────┘                     └─ apply: elected, deposed, committed (`manager`)
 
-The log is flushed in the background: what is appended while an fsync runs shares the next one.
-`flush` returns the end of what is on disk at that moment, truncations included, so `Flushed` is
-true for the present epoch.
+The log is flushed in the background, and all records appended during one fsync share the next.
+`flush` returns the offset that is on disk when it finishes, taking truncations into account, so the
+`Flushed` event is valid for the current epoch.
 """
 
 from __future__ import annotations
@@ -56,16 +56,20 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 QUORUM_TASK = "metadata quorum"
-"""How the names of those tasks end without which this node cannot go on."""
+"""The name suffix of tasks whose failure is fatal to the node."""
 
 
 class RaftDriver:
-    """Runs one machine on its log. `apply` is called with its `Apply` effects in order, `on_load`
-    with what has changed when a snapshot has replaced the log, `on_step` after each step, `on_end`
-    once.
+    """Runs one Raft state machine on its log.
 
-    Tasks that fail (an OSError of the log, a leader's log that this version cannot read, a
-    quorum with another history) end it.
+    The driver stops if one of its tasks fails, for example on a disk error, on records that this
+    version cannot read, or on a conflicting metadata history.
+
+    Args:
+        apply: Called with each `Apply` effect, in order.
+        on_load: Called with the metadata delta when a snapshot has replaced the log.
+        on_step: Called after each step.
+        on_end: Called once when the driver stops.
     """
 
     def __init__(
@@ -98,7 +102,9 @@ class RaftDriver:
         self._loop = asyncio.get_running_loop()
         self._events: deque[Event] = deque()
         self._refused_by: set[int] = set()
-        self._strangers: dict[int, int] = {}  # what was committed when each last denied the cluster
+        # This maps each node that reports another cluster id to the committed offset at its last
+        # report.
+        self._strangers: dict[int, int] = {}
         self._has_events = asyncio.Event()
         self._to_apply: deque[Apply] = deque()
         self._is_applying = False
@@ -113,15 +119,15 @@ class RaftDriver:
         self.request_handler = RaftRequestHandler(cluster_id, log, self.enqueue)
         self._history = HistoryCheck(node, log, lambda to, request: self._peers.send(to, request))
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle --------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Take part; a sole voter leads on return."""
+        """Join the quorum. A sole voter is already the leader when this method returns."""
         self.step(Started())
         self._spawn(self._run(), "step")
 
     def end(self) -> None:
-        """Leave the quorum: nothing more is sent, and no request is answered."""
+        """Leave the quorum, and stop sending and answering requests."""
         if self.is_open:
             self.is_open = False
             self._schedule_timer(None)
@@ -131,7 +137,7 @@ class RaftDriver:
             self._on_end()
 
     async def stop(self) -> None:
-        """End, and wait until what is being flushed is on disk."""
+        """Leave the quorum and wait for any flush in progress to finish."""
         self.end()
         for what, task in self._tasks.items():
             if what != "flush":
@@ -141,7 +147,7 @@ class RaftDriver:
 
     @contextmanager
     def failing_on_storage_error(self) -> Iterator[None]:
-        """After an OSError the log lacks what the machine has taken as appended: the node ends."""
+        """Stop the node on an `OSError`, because the log then lacks records that Raft expects."""
         try:
             yield
         except OSError as error:
@@ -151,7 +157,7 @@ class RaftDriver:
 
     @contextmanager
     def _failing_on_conflict(self) -> Iterator[None]:
-        """The node ends with a StorageError that says what to do, rather than give up metadata."""
+        """Turn a history conflict into a fatal `StorageError` with recovery instructions."""
         try:
             yield
         except HistoryConflictError as conflict:
@@ -161,7 +167,7 @@ class RaftDriver:
             raise StorageError(f"{self._log.directory}: {text}") from None
 
     def describe_peer(self, node_id: int) -> str:
-        """Where another node is, and what became of the last request to it."""
+        """Return a description of a peer's address and the outcome of the last request to it."""
         name = f"node {node_id}" if node_id >= 0 else "the controller"
         address = self._address_of(node_id)
         if address is None:
@@ -172,7 +178,7 @@ class RaftDriver:
     # -- events -----------------------------------------------------------------------------------
 
     def enqueue(self, event: Event) -> None:
-        """Have a supervised task step the machine with this event."""
+        """Queue an event for the driver's task to pass to the state machine."""
         self._events.append(event)
         self._has_events.set()
 
@@ -188,7 +194,10 @@ class RaftDriver:
             self.end()
 
     def _checked(self, event: Event) -> Event | None:
-        """What the machine gets of an event; raises what this node cannot go on with."""
+        """Validate an event, and return the event to pass to the state machine, or None to skip it.
+
+        Raises an exception if the event shows that this node cannot continue.
+        """
         if not isinstance(event, (ResponseReceived, RequestFailed)):
             return event
         with self._failing_on_conflict():
@@ -198,7 +207,7 @@ class RaftDriver:
             return self._history.receive(event)
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
-        """Of nodes with different cluster ids, those end that can have no majority."""
+        """Stop this node if too few voters share its cluster id to form a majority."""
         strangers, voters = self._strangers, self._node.voters
         if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
             strangers.pop(event.node_id, None)
@@ -217,7 +226,10 @@ class RaftDriver:
         raise StorageError(f"{self._log.directory}: {evidence}.")
 
     def _require_cluster_action(self, event: ResponseReceived) -> None:
-        """A node that is refused does not start; one that runs waits for its right to return."""
+        """Handle a controller's refusal to authorize this node.
+
+        During startup, the refusal is fatal. A running node logs it and keeps retrying.
+        """
         code = getattr(event.response, "error_code", 0)
         if code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             self._refused_by.discard(event.node_id)
@@ -233,12 +245,12 @@ class RaftDriver:
             _LOG.error("%s", reason)
 
     def step(self, event: Event) -> None:
-        """Step the machine and carry out its effects in their order: persist, send, apply."""
+        """Step the state machine and execute its effects in the order persist, send, apply."""
         self._execute(self._node.step(event, int(self._loop.time() * 1000)))
 
     @property
     def _peers(self) -> QuorumPeers:
-        """Made when first needed: a sole voter has none."""
+        """The connections to other nodes, created on first use because a sole voter needs none."""
         if self._connected_peers is None:
             self._connected_peers = QuorumPeers(
                 node_id=self._node.node_id,
@@ -266,7 +278,8 @@ class RaftDriver:
             else:
                 self.request_handler.complete(send)
         self._schedule_timer(effects.timer_at_ms)
-        # Applying may append, which steps again: those effects are applied after these.
+        # Applying an effect may append records and run a nested step, whose effects must be applied
+        # after these.
         self._to_apply += effects.apply
         if self._is_applying:
             return
@@ -294,7 +307,9 @@ class RaftDriver:
                 self._spawn(self._install(persist.snapshot), "install")
 
     def _schedule_timer(self, at_ms: int | None) -> None:
-        """Step again at this time at the latest; earlier does no harm."""
+        """Make sure that the state machine is stepped again by `at_ms`. An earlier step is
+        harmless.
+        """
         if self._timer is not None and at_ms is not None and self._timer_at_ms <= at_ms:
             return
         if self._timer is not None:
@@ -302,7 +317,8 @@ class RaftDriver:
             self._timer = None
         if at_ms is not None and self.is_open:
             self._timer_at_ms = at_ms
-            # Loops fire up to a millisecond early, and the machine counts whole ones.
+            # Timers can fire up to a millisecond early, and the state machine uses whole
+            # milliseconds.
             self._timer = self._loop.call_at((at_ms + 1) / 1000, self._timer_fired)
 
     def _timer_fired(self) -> None:
@@ -310,7 +326,7 @@ class RaftDriver:
         self.enqueue(TimerFired())
 
     async def _flush(self) -> None:
-        """Flush until nothing is left that was written after the last fsync began."""
+        """Flush the log repeatedly until all appended records are on disk."""
         is_done = False
         try:
             while self.is_open and self._node.needs_flush:

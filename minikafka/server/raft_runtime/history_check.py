@@ -1,15 +1,18 @@
-"""Makes sure that a leader continues the metadata which this node has seen committed (ADR 39).
+"""Verifies that the quorum leader has the metadata that this node has seen committed (ADR 39).
 
-Raft trusts that a majority keeps what it has committed. Voters with empty disks that are a majority
-elect each other and begin another history under the same cluster id. Four things give it away:
+Raft assumes that a majority keeps its committed records. If a majority of the voters has empty
+disks, they can elect a leader and start a different history under the same cluster id. This module
+detects that in four ways:
 
-- The leader wants committed records cut, or offers a snapshot that is older than they are.
-- Its batch at the offset of the last committed one is another. Offsets and epochs of two histories
-  may be equal, so before the first fetch from a leader that batch is fetched and compared.
-- A majority follows a leader of an epoch before that of a committed record.
+- The leader asks this node to truncate committed records, or offers a snapshot older than those
+  records.
+- The leader has a different batch at the last committed offset. Two histories can have equal
+  offsets and epochs, so that batch is fetched and compared before the first fetch from each leader.
+- A majority follows a leader whose epoch is older than that of a committed record.
 - The leader has trimmed its log, and its snapshot has nothing in common with this node's image.
 
-The check stands between the raft machine and the network: the machine never sees such a response.
+The check sits between the Raft state machine and the network, so the state machine never sees such
+a response.
 """
 
 from __future__ import annotations
@@ -35,16 +38,21 @@ if TYPE_CHECKING:
     from minikafka.server.raft_runtime.log import RaftLog
 
 _NO_REPLICA = (-1, NO_DIRECTORY)
-"""Who fetches under this key acknowledges nothing."""
+"""The replica key for fetches that must not count as an acknowledgement."""
 
 
 class HistoryConflictError(Exception):
-    """The quorum lacks metadata that this node has seen committed; the text is the evidence."""
+    """Raised when the quorum lacks metadata that this node has seen committed.
+
+    The message describes the evidence.
+    """
 
 
 class _Fetch(NamedTuple):
-    """A fetch of the machine, and what was committed when it was made: the leader of its epoch must
-    have that. While `compared` is fetched, the machine's request waits.
+    """A Fetch request from the state machine, and the committed position when it was created.
+
+    The leader must have all records up to that position. If `compared` is set, the request is held
+    back while that batch is fetched for comparison.
     """
 
     request: FetchRequest
@@ -57,19 +65,19 @@ class _Fetch(NamedTuple):
 
 
 class HistoryCheck:
-    """Passes the machine's requests to `send`, and their outcomes back."""
+    """Forwards the state machine's requests to `send`, and checks the responses to its fetches."""
 
     def __init__(self, node: RaftNode, log: RaftLog, send: Callable[[int, Message], None]) -> None:
         self._node = node
         self._log = log
         self._send = send
-        self._in_flight: dict[int, _Fetch] = {}  # by the identity of the request that was sent
+        self._in_flight: dict[int, _Fetch] = {}  # Keyed by the `id()` of the request that was sent.
         self._checked_leader: tuple[int, int] | None = None
         self._leaders_of_past_epochs: dict[int, tuple[int, int]] = {}
 
     @property
     def committed(self) -> LogPosition:
-        """The end of what this node must never give up."""
+        """The end of the committed records, which this node must never discard."""
         log = self._log
         end_offset = max(log.committed.end_offset, self._node.high_watermark)
         snapshot = LogPosition(*log.latest_snapshot or ())
@@ -78,7 +86,9 @@ class HistoryCheck:
         return LogPosition(end_offset, log.log.leader_epochs.at(end_offset - 1))
 
     def send(self, node_id: int, request: Message) -> None:
-        """Send a request of the machine; a fetch from a new leader only after the comparison."""
+        """Send a request. The first fetch from a new leader waits until the logs have been
+        compared.
+        """
         if not isinstance(request, FetchRequest):
             self._send(node_id, request)
             return
@@ -99,8 +109,8 @@ class HistoryCheck:
                 _NO_REPLICA,
                 epoch=fetch.epoch,
                 offset=header.base_offset,
-                # The leader's own: Apache Kafka answers an epoch before that of its oldest
-                # snapshot with a snapshot, although it has the batch.
+                # Use the leader's epoch. If the epoch is older than its oldest snapshot, Apache
+                # Kafka responds with a snapshot even though it has the batch.
                 last_epoch=fetch.epoch,
                 high_watermark=-1,
                 max_wait_ms=0,
@@ -112,12 +122,16 @@ class HistoryCheck:
     def receive(
         self, outcome: ResponseReceived | RequestFailed
     ) -> ResponseReceived | RequestFailed | None:
-        """The outcome for the machine, None if it has to wait. HistoryConflictError."""
+        """Check a request's outcome, and return the event for the state machine.
+
+        Return None if the state machine must keep waiting. Raises `HistoryConflictError` if the
+        leader has a different history.
+        """
         fetch, node_id = self._in_flight.pop(id(outcome.request), None), outcome.node_id
         if fetch is None:
             return outcome
         if isinstance(outcome, RequestFailed):
-            self._checked_leader = None  # the next process there may have another disk
+            self._checked_leader = None  # The leader may restart with a different disk.
             return RequestFailed(node_id, fetch.request, refused=outcome.refused)
         response = outcome.response
         assert isinstance(response, FetchResponse)
@@ -133,8 +147,10 @@ class HistoryCheck:
         return ResponseReceived(node_id, fetch.request, response)
 
     def _check_epoch(self, node_id: int, data: PartitionData, committed: LogPosition) -> None:
-        """A majority was in the epoch of each committed record, and epochs never decrease. One
-        node may well be behind, and follow a leader that does not know of its successors yet.
+        """Raise `HistoryConflictError` if a majority follows a leader of an outdated epoch.
+
+        A majority has reached the epoch of each committed record, and epochs never decrease. A
+        single node, however, may simply be behind.
         """
         leader, past = data.current_leader, self._leaders_of_past_epochs
         if leader is None or leader.leader_id < 0 or leader.leader_epoch >= committed.epoch:
@@ -160,19 +176,21 @@ class HistoryCheck:
                 )
 
     def _compare(self, node_id: int, data: PartitionData, fetch: _Fetch) -> _Fetch:
-        """Judge the leader's batch at the offset of `fetch.compared`; what to fetch next."""
+        """Compare the leader's batch with `fetch.compared`, and return the fetch to send next."""
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
         assert isinstance(records, (bytes, bytearray, memoryview)), "it was received"
         theirs = read_header(records) if len(records) >= HEADER_BYTES else None
         names_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
         if names_snapshot and ours.base_offset <= data.log_start_offset:
-            last = self._last_header()  # the leader has trimmed this batch, but may have that one
+            # The leader has trimmed this batch, but may still have the last batch.
+            last = self._last_header()
             if last is not None and last.base_offset > data.log_start_offset:
                 return fetch._replace(compared=last)
         elif theirs != ours and (
             ours.base_offset < fetch.committed.end_offset
-            # What is not committed may differ, but a leader writes each offset of its epoch once.
+            # Uncommitted batches may differ, but not within one epoch, because a leader writes each
+            # offset only once.
             or (theirs is not None and theirs.partition_leader_epoch == ours.partition_leader_epoch)
         ):
             raise HistoryConflictError(
@@ -185,25 +203,26 @@ class HistoryCheck:
     def check_snapshot(
         self, snapshot: MetadataImage, image_at: Callable[[int], MetadataImage]
     ) -> None:
-        """HistoryConflictError if the leader's snapshot cannot have come from this node's log,
-        whose state at an end offset `image_at` returns.
+        """Raise `HistoryConflictError` if the leader's snapshot cannot derive from this node's log.
 
-        A snapshot names no ancestor. But a broker's epoch is the offset of its registration, and
-        ids of topics, directories and processes are random: one that both know shows a common past.
-        Not so those of other dynamic voters, with which their new disks may have been formatted.
+        `image_at` returns this node's metadata at a given end offset. A snapshot does not identify
+        its ancestors, so the check uses indirect evidence. A broker's epoch is the offset of its
+        registration. Topic, directory and incarnation ids are random, so a shared id shows a common
+        history. The directory ids of other dynamic voters are excluded, because a replacement disk
+        may have been formatted with the same id.
         """
         node, end_offset = self._node, self.committed.end_offset
         if not end_offset:
             return
         if header := self._log.header_before(end_offset):
-            end_offset = header.next_offset  # a batch is committed as a whole
+            end_offset = header.next_offset  # A batch is always committed as a whole.
         registered = {broker.incarnation_id for broker in image_at(end_offset).brokers.values()}
         for broker in snapshot.brokers.values():
             if broker.epoch < end_offset and broker.incarnation_id not in registered:
                 raise HistoryConflictError(
                     f"the leader's snapshot has another record at offset {broker.epoch}"
                 )
-        own = image_at(self._log.log_end_offset)  # more may be committed than is known to be
+        own = image_at(self._log.log_end_offset)  # More may be committed than this node knows.
         if _has_same_registration(own, snapshot, node.node_id):
             return
         reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
@@ -214,14 +233,19 @@ class HistoryCheck:
 
 
 def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
-    """Whether both know the same process of this controller, which has registered only once."""
+    """Return whether both images have the same incarnation of this controller.
+
+    A controller process registers only once, so a match proves a common history.
+    """
     ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
     return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
 
 
 def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]) -> bool:
-    """Whether the snapshot has a topic of `own`, or one of its `directories`. A process that has
-    registered a second time shows nothing: it does so with any controller that does not know it.
+    """Return whether the snapshot contains one of this node's topics or known `directories`.
+
+    A broker process that has registered again is ignored, because it would register with any
+    controller that does not know it.
     """
     epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
     return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(
@@ -232,7 +256,7 @@ def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: 
 
 
 def explain_conflict(evidence: str, image: MetadataImage) -> str:
-    """For the operator: what has happened to the node with this image, and what to do."""
+    """Return the error message that explains a history conflict and how to recover from it."""
     names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
     shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     return (

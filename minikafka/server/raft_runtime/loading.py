@@ -1,4 +1,4 @@
-"""Makes the raft state machine of a starting node from its settings, snapshot and log."""
+"""Builds a node's Raft state machine at startup from its settings, snapshot and log."""
 
 from collections.abc import Sequence
 from random import Random
@@ -20,7 +20,10 @@ def load_node(
     random: Random,
     endpoints: Sequence[VoterEndpoint],
 ) -> RaftNode:
-    """Replay the log and make its machine. StorageError, OSError, CorruptLogError."""
+    """Replay the metadata log and create the Raft state machine for it.
+
+    Raises `StorageError`, `OSError` or `CorruptLogError` if the log cannot be loaded.
+    """
     return RaftNode(
         node_id=settings.node_id,
         directory_id=storage.metadata_directory_id,
@@ -48,8 +51,10 @@ def load_node(
 
 
 def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) -> VoterSetHistory:
-    """Replay the snapshot, which is committed; the batches of the log are pending until the
-    quorum says what is committed. Returns the voters of settings, snapshot and log.
+    """Load the snapshot and the log, and return the history of the voter set.
+
+    The snapshot is committed. The log's batches stay pending until the quorum reports them as
+    committed.
     """
     log.require_snapshot_before_start()
     voters, kraft_version = configured_voters(settings), 0
@@ -69,7 +74,7 @@ def _replay_log(settings: BrokerSettings, log: RaftLog, replay: MetadataReplay) 
 
 
 def configured_voters(settings: BrokerSettings) -> VoterSet:
-    """`controller.quorum.voters`; a voter on port 0 has no known address yet."""
+    """Return the voters in `controller.quorum.voters`. A voter with port 0 gets no endpoint."""
     name = next(iter(settings.controller_listener_names), "")
     return VoterSet(
         Voter(voter.id, endpoints=[(name, voter.host, voter.port)] if voter.port else ())
@@ -78,12 +83,12 @@ def configured_voters(settings: BrokerSettings) -> VoterSet:
 
 
 def bootstrap_ids(settings: BrokerSettings) -> list[int]:
-    """The node ids that stand for `bootstrap_addresses`: -2, -3, …"""
+    """Return a placeholder node id (-2, -3, …) for each of the `bootstrap_addresses`."""
     return [-2 - index for index in range(len(settings.controller_quorum_bootstrap_servers))]
 
 
 def bootstrap_addresses(settings: BrokerSettings) -> list[tuple[str, int]]:
-    """(host, port) of each of `controller.quorum.bootstrap.servers`."""
+    """Return the (host, port) of each entry in `controller.quorum.bootstrap.servers`."""
     addresses = []
     for server in settings.controller_quorum_bootstrap_servers:
         host, _, port = server.rpartition(":")

@@ -1,8 +1,9 @@
-"""The metadata log of one node, as the raft machine reads it and as its effects change it.
+"""Stores a node's metadata log, its snapshots and its `quorum-state` file.
 
-Beside the log itself lie the `quorum-state` file and the snapshots. Only `flush` and `install` wait
-for the disk; the quorum state is written blocking, because nothing may happen before it is on disk:
-once or twice per election and node (ADR 12).
+The Raft state machine reads the log directly and changes it through effects. Only `flush` and
+`install_snapshot` wait for the disk asynchronously. The quorum state is written with blocking I/O,
+because nothing else may happen until it is durable. That happens once or twice per election on each
+node (ADR 12).
 """
 
 from __future__ import annotations
@@ -48,18 +49,23 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 PART_SUFFIX = ".part"
 MIN_FREE_BYTES = 64 << 10
-"""Must stay free beside an appended batch: once the machine has taken it, it must be written."""
+"""The space that must remain free after an append. A batch that Raft accepts must be written."""
 
 
 class RaftLog:
-    """A `ReplicatedLog` on a disk. `initial_snapshot` is the newest when it was opened,
-    `committed` how much of it must never be given up.
+    """The on-disk implementation of `ReplicatedLog`.
+
+    `initial_snapshot` is the newest snapshot at the time the log was opened. `committed` tracks the
+    records that must never be discarded.
     """
 
     def __init__(
         self, settings: BrokerSettings, disk: Disk, directory: str, wall_clock: WallClock
     ) -> None:
-        """Open the log in `directory`, or begin it. StorageError, OSError, CorruptLogError."""
+        """Open or create the log in `directory`.
+
+        Raises `StorageError`, `OSError` or `CorruptLogError` on failure.
+        """
         self.directory = directory
         self._disk = disk
         self._wall_clock = wall_clock
@@ -71,16 +77,18 @@ class RaftLog:
         self.initial_snapshot = newest_snapshot(disk, directory)
         self.log = self._open(settings)
         self.latest_snapshot: tuple[int, int] | None = None
-        # (end offset, epoch) of the snapshot that ends where the log begins: it tells the epoch
-        # before the first batch.
+        # This is the (end offset, epoch) of the snapshot that ends where the log begins. It
+        # provides the epoch that precedes the first batch.
         self._base_snapshot: tuple[int, int] | None = None
         if self.initial_snapshot is not None:
             self._continue_from_snapshot(*self.initial_snapshot[:2])
         self.committed = CommittedOffset(disk, directory, self.log)
 
     def _open(self, settings: BrokerSettings) -> PartitionLog:
-        """Recovery cuts a damaged log, and the leader sends the rest again. A sole voter has nobody
-        to get it from: it does not start rather than lose what was committed.
+        """Open the log, truncating it at any corruption so that the leader resends the rest.
+
+        A sole voter cannot get the records back, so it fails to start instead of losing committed
+        records.
         """
         disk, directory = self._disk, self.directory
         committed = read_committed(disk, directory).end_offset
@@ -101,7 +109,7 @@ class RaftLog:
             ) from error
 
     def require_snapshot_before_start(self) -> None:
-        """StorageError when no snapshot has what came before the start of the log."""
+        """Raise `StorageError` if no snapshot covers the records before the log start offset."""
         start = self.log_start_offset
         if start > 0 and (self.initial_snapshot is None or self.initial_snapshot[0] < start):
             raise StorageError(
@@ -110,15 +118,17 @@ class RaftLog:
             )
 
     def require_free_space(self, size: int) -> None:
-        """KafkaError KAFKA_STORAGE_ERROR when the disk has no room for a batch of `size` bytes."""
+        """Raise `KAFKA_STORAGE_ERROR` if the disk lacks space for a batch of `size` bytes."""
         if self._disk.free_space(self.directory) < size + MIN_FREE_BYTES:
             text = f"There is no room for the metadata log in {self.directory}."
             _LOG.error("%s", text)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
 
     def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:
-        """Begin the log after this snapshot if it ends before it, or has only older epochs there:
-        what is in a snapshot was committed, so the log lacks it or holds what never was.
+        """Restart the log at the end of a snapshot if the log is shorter or has only older epochs.
+
+        A snapshot contains only committed records, so such a log is either incomplete or holds
+        records that were never committed.
         """
         self.latest_snapshot = end_offset, epoch
         log = self.log
@@ -131,7 +141,7 @@ class RaftLog:
             if found is not None and found[0] == log.log_start_offset:
                 self._base_snapshot = found
 
-    # -- what the machine reads -------------------------------------------------------------------
+    # -- the ReplicatedLog interface --------------------------------------------------------------
 
     @property
     def log_start_offset(self) -> int:
@@ -172,7 +182,11 @@ class RaftLog:
     def write_election_state(
         self, state: ElectionState, kraft_version: int, voters: VoterSet
     ) -> None:
-        """Durable on return; see the module. The first time, so is the directory it is in."""
+        """Write `quorum-state` durably, blocking until it is on disk.
+
+        The first write also syncs the parent directory, so that the log directory itself is
+        durable.
+        """
         path = f"{self.directory}/{FILE_NAME}"
         if not self._disk.exists(path):
             self._disk.fsync_dir_now(self.directory.rpartition("/")[0])
@@ -181,19 +195,20 @@ class RaftLog:
     # -- batches ----------------------------------------------------------------------------------
 
     def batches(self) -> Iterator[MetadataBatch]:
-        """What the log holds after its newest snapshot."""
+        """Return an iterator over the batches that follow the newest snapshot."""
         start = 0 if self.latest_snapshot is None else self.latest_snapshot[0]
         return read_batches(self.log, start)
 
     def write(self, batch: Batch) -> list[MetadataBatch]:
-        """Append a batch of the machine and return it decoded, unless it is a `DataBatch`, whose
-        records the caller has.
+        """Append a batch and return its decoded form.
+
+        For a `DataBatch` the result is empty, because the caller already has the records.
         """
         wall_ms = self._wall_clock.now_ms()
         assert batch.base_offset == self.log.log_end_offset, "the machine and its log agree"
         if isinstance(batch, (DataBatch, ControlBatch)):
             encoded = batch.batch if isinstance(batch, DataBatch) else self._encode(batch, wall_ms)
-            data = bytearray(encoded)  # the log stamps offsets into it
+            data = bytearray(encoded)  # Copy the batch, because the log writes offsets into it.
             self.log.append(memoryview(data), read_header(data), batch.epoch, wall_ms)
             return [] if isinstance(batch, DataBatch) else list(decode_batches(data))
         self.log.append_replicated(batch.data, wall_ms)
@@ -205,7 +220,7 @@ class RaftLog:
         )
 
     def read(self, offset: int, max_bytes: int) -> bytes:
-        """Whole batches from the one that begins at `offset`, one at least, about `max_bytes`."""
+        """Read about `max_bytes` of complete batches from `offset`, but at least one batch."""
         log = self.log
         found = log.read(offset, max_bytes, max_offset=log.log_end_offset, min_one_batch=True)
         if found.region is None:
@@ -220,24 +235,24 @@ class RaftLog:
         return data[:end]
 
     def header_before(self, end_offset: int) -> BatchHeader | None:
-        """Of the batch that holds the offset before `end_offset`; None if the log lacks it."""
+        """Return the header of the batch that contains `end_offset - 1`, or None."""
         if not self.log_start_offset < end_offset <= self.log_end_offset:
             return None
         segment = self.log.segments.at(end_offset - 1)
         return read_header(segment.file.pread(HEADER_BYTES, segment.find(end_offset - 1)[0]))
 
     def truncate(self, end_offset: int) -> None:
-        """Drop what the leader does not have."""
+        """Truncate the log to `end_offset` to remove records that the leader does not have."""
         _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
         self.log.truncate_to(end_offset)
         assert self.log_end_offset == end_offset, "a log is truncated between batches"
 
     async def flush(self) -> int:
-        """The end of what is on disk; a truncation meanwhile makes it start again."""
+        """Flush the log and return the flushed end offset. A concurrent truncation restarts it."""
         return await self.log.flush()
 
     def close(self, *, clean: bool = True) -> list[str]:
-        """Leave the files; the paths to be made durable."""
+        """Close the files, and return the paths that the caller must sync to disk."""
         if self._partial_snapshot is not None:
             self._partial_snapshot.close()
         return [*self.log.close(clean), f"{self.directory}/{COMMITTED_FILE}"]
@@ -248,18 +263,18 @@ class RaftLog:
         return f"{self.directory}/{snapshot_name(end_offset, epoch)}"
 
     def snapshot_written(self, end_offset: int, epoch: int) -> None:
-        """This node has a newer snapshot."""
+        """Record that this node has written a new snapshot."""
         if self.latest_snapshot is None or self.latest_snapshot < (end_offset, epoch):
             self.latest_snapshot = end_offset, epoch
 
     def advance_start_to_snapshot(self, end_offset: int, epoch: int) -> None:
-        """Drop from the log what is in this snapshot, the oldest that is kept."""
+        """Advance the log start offset to the end of the oldest retained snapshot."""
         self.log.advance_log_start(end_offset)
         if self.log.log_start_offset == end_offset:
             self._base_snapshot = end_offset, epoch
 
     def write_snapshot_chunk(self, chunk: SnapshotChunk) -> None:
-        """Append a chunk to the leader's snapshot, which is being fetched."""
+        """Append a fetched chunk to the partial copy of the leader's snapshot."""
         path = self.snapshot_path(chunk.end_offset, chunk.epoch) + PART_SUFFIX
         if chunk.position == 0:
             if self._partial_snapshot is not None:
@@ -275,9 +290,10 @@ class RaftLog:
     async def install_snapshot(
         self, end_offset: int, epoch: int, check: Callable[[Snapshot], None]
     ) -> Snapshot:
-        """Install the fetched snapshot and begin the log after it.
+        """Install the fetched snapshot and restart the log at its end offset.
 
-        ValueError when it is damaged, and whatever `check` raises: nothing has changed then.
+        If the snapshot is corrupt (`ValueError`) or `check` raises an exception, the log is
+        unchanged.
         """
         part, self._partial_snapshot = self._partial_snapshot, None
         assert part is not None, "its chunks were written"
@@ -297,7 +313,7 @@ class RaftLog:
     def read_snapshot(
         self, end_offset: int, epoch: int, position: int, max_bytes: int
     ) -> tuple[int, bytes] | None:
-        """(size, bytes from `position` on) of a snapshot of this node; None if it has none such."""
+        """Return a snapshot's total size and its bytes from `position`, or None if missing."""
         try:
             file = self._disk.open(self.snapshot_path(end_offset, epoch), create=False)
             try:
@@ -305,4 +321,4 @@ class RaftLog:
             finally:
                 file.close()
         except FileNotFoundError:
-            return None  # removed, which may happen at any time beside the loop
+            return None  # Another thread can delete the snapshot at any time.

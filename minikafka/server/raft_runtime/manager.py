@@ -1,10 +1,10 @@
-"""This node's part in the metadata quorum, as the rest of the node sees it (KafkaRaftManager).
+"""The interface between the metadata quorum and the rest of the node (Kafka's KafkaRaftManager).
 
-What the active controller decides is appended at once and replayed into it (`replay.py`); what a
-majority has on disk is replayed into this node's image and published. In between it is *pending*.
-`driver.py` runs the raft state machine.
+The active controller's records are appended and immediately replayed into the controller
+(`replay.py`). They are pending until a majority has them on disk, and are then applied to this
+node's image and published. `driver.py` runs the Raft state machine.
 
-Flushing has an executor of its own (a disk of its own), so that metadata never queues behind data.
+The metadata log has a separate flush executor, so that metadata never waits behind partition data.
 """
 
 from __future__ import annotations
@@ -64,15 +64,17 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 _MAJORITY_CHECK_S = 0.1
-"""How often a node that has resigned checks whether another can be elected at all."""
+"""The interval at which a resigned leader checks whether a successor can still be elected."""
 
 
 class RaftManager:
-    """One node's part in the quorum: a voter, or (with `controller` None) a broker that only
-    follows. `image` is the committed metadata, `channel_builder` connects to controllers.
+    """Manages this node's membership in the quorum, as a voter or as an observer.
 
-    `disk` is its own (see the module). An OSError of the log is fatal to the node: appending raises
-    it, elsewhere it fails a task in `scope`, and whoever waits is told NOT_CONTROLLER.
+    `controller` is None on a broker-only node. `image` holds the committed metadata,
+    `channel_builder` connects to controllers, and `disk` is dedicated to the metadata log.
+
+    An `OSError` from the log is fatal to the node. `append` raises it directly, and elsewhere it
+    fails a task in `scope`. Callers that are waiting for a commit get `NOT_CONTROLLER`.
     """
 
     def __init__(
@@ -104,9 +106,10 @@ class RaftManager:
         self._elected: list[EpochChange] = []
         self._deposed: list[EpochChange] = []
         self._leader_changed: list[LeaderChange] = []
-        # Each takes a callback: `(image, delta)` after each committed run of records has been
-        # applied; `(epoch)` when this node leads, with all of the log in the controller, and when
-        # it leads no more; `(leader id or -1, epoch)` when another leader or epoch is known.
+        # These functions register callbacks. `on_publish` callbacks get (image, delta) after
+        # committed records are applied. `on_elected` and `on_deposed` callbacks get the epoch, and
+        # on election the controller has already replayed the whole log. `on_leader_change`
+        # callbacks get (leader id or -1, epoch) when either changes.
         self.on_publish: Callable[[Publish], None] = self._published.append
         self.on_elected: Callable[[EpochChange], None] = self._elected.append
         self.on_deposed: Callable[[EpochChange], None] = self._deposed.append
@@ -118,7 +121,7 @@ class RaftManager:
         self._driver: RaftDriver | None = None
         self._snapshots: MetadataSnapshots | None = None
 
-    # -- what others see --------------------------------------------------------------------------
+    # -- public state -----------------------------------------------------------------------------
 
     @property
     def _is_open(self) -> bool:
@@ -126,20 +129,20 @@ class RaftManager:
 
     @property
     def node(self) -> RaftNode:
-        """The consensus machine; to be read, not stepped."""
+        """The Raft state machine. Callers may read it but must not step it."""
         return self._node
 
     @property
     def is_leader(self) -> bool:
-        """Whether the controller in this process is the active one."""
+        """Whether the controller in this process is the active controller."""
         return self._is_open and self._node.is_leader
 
     @property
     def leader_id(self) -> int:
-        """Who leads the quorum as far as this node knows; -1 if nobody is known to.
+        """The id of the quorum leader, or -1 if it is unknown.
 
-        A node with metadata of its own names no other before it has fetched from one: it must not
-        register in a quorum that has another history.
+        A node with existing metadata reports another node as leader only after fetching from it, so
+        that it never registers with a quorum that has a different history.
         """
         if not self._is_open:
             return -1
@@ -148,11 +151,11 @@ class RaftManager:
 
     @property
     def leader_epoch(self) -> int:
-        """The epoch of the quorum that this node is in."""
+        """The current Raft epoch of this node."""
         return self._node.epoch
 
     def leader_endpoint(self) -> tuple[str, int] | None:
-        """(host, port) of the active controller, None while it is not known."""
+        """Return the (host, port) of the active controller, or None if it is unknown."""
         return None if self.leader_id < 0 else self._address_of(self.leader_id)
 
     @property
@@ -160,11 +163,11 @@ class RaftManager:
         return self._log.log_end_offset
 
     def has_caught_up(self) -> bool:
-        """Whether `image` has all that was committed before this node started."""
+        """Return whether `image` includes all records committed before this node started."""
         return 0 <= self._node.initial_high_watermark <= self.image.offset + 1
 
     async def serve(self, request: Message, version: int) -> Message:
-        """Answer another node of the quorum, or who asks or changes who votes in it."""
+        """Handle a Raft request from another node, a voter change, or a DescribeQuorum request."""
         assert self._driver is not None, "served once it is started"
         if not isinstance(request, DescribeQuorumRequest):
             return await self._driver.request_handler.handle(request, version)
@@ -178,15 +181,15 @@ class RaftManager:
             now_ms=int(asyncio.get_running_loop().time() * 1000),
         )
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle --------------------------------------------------------------------------------
 
     async def start(self, endpoints: Sequence[VoterEndpoint] = ()) -> None:
-        """Open the log and take part in the quorum; a sole voter leads on return.
+        """Open the log and join the quorum. A sole voter is the leader when this method returns.
 
-        What its log holds is committed with the first entry of the new epoch, for whose fsync this
-        does not wait: the controller's first records share it. `endpoints` are where this
-        controller listens. StorageError when the log is not for this version, OSError,
-        CorruptLogError.
+        The existing records are committed with the first record of the new epoch. This method does
+        not wait for that fsync, so the controller's first records can share it. `endpoints` are
+        this controller's listeners. Raises `StorageError` if this version cannot use the log, and
+        `OSError` or `CorruptLogError` if the log cannot be read.
         """
         self._log = RaftLog(self._settings, self._disk, self._storage.metadata_log, self.wall_clock)
         try:
@@ -228,8 +231,9 @@ class RaftManager:
         snapshots.start()
 
     async def resign(self, timeout_s: float) -> None:
-        """Hand over to another voter and wait until one leads. Gives up after `timeout_s`, and
-        when there is no majority for anybody.
+        """Resign as leader and wait until another voter is elected.
+
+        Stop waiting after `timeout_s`, or as soon as too few voters are running to elect a leader.
         """
         driver = self._driver
         if driver is None or not self.is_leader or len(self._node.voters) == 1:
@@ -252,11 +256,11 @@ class RaftManager:
             self._leader_changed.remove(told)
 
     async def may_have_majority(self) -> bool:
-        """Whether enough voters may be up to elect a controller."""
+        """Return whether enough voters may be running to elect a controller."""
         return await majority_may_be_up(self._node, self._address_of)
 
     async def stop(self) -> None:
-        """Close the log; everything appended is made durable first. Waiters are told 41."""
+        """Flush and close the log. Callers that are waiting for a commit get `NOT_CONTROLLER`."""
         driver = self._driver
         if driver is None or not driver.is_open:
             return
@@ -269,10 +273,11 @@ class RaftManager:
     # -- appending --------------------------------------------------------------------------------
 
     def append(self, records: Sequence[MetadataRecord]) -> int:
-        """Write one atomic batch and replay it into the controller; its last offset.
+        """Append `records` as one batch, replay them into the controller, and return the last
+        offset.
 
-        KafkaError NOT_CONTROLLER when this node does not lead, KAFKA_STORAGE_ERROR on a full disk;
-        OSError.
+        Raises `NOT_CONTROLLER` if this node is not the leader, `KAFKA_STORAGE_ERROR` if the disk is
+        full, and `OSError` if the write fails.
         """
         driver = self._driver
         if driver is None or not self.is_leader:
@@ -290,8 +295,9 @@ class RaftManager:
         return last_offset
 
     def upgrade_kraft_version(self, level: int) -> int:
-        """Finalise this kraft.version, which writes the voters to the log; its last offset.
-        OSError.
+        """Append the new kraft.version and the voter set, and return the last offset written.
+
+        Raises `OSError` if the write fails.
         """
         assert self._driver is not None
         with self._driver.failing_on_storage_error():
@@ -299,8 +305,9 @@ class RaftManager:
         return self._log.log_end_offset - 1
 
     async def committed(self, offset: int) -> None:
-        """Wait until the record at `offset`, which this node has appended, is committed, applied
-        here and published. KafkaError NOT_CONTROLLER when this node leads no more.
+        """Wait until the record that this node appended at `offset` is committed and published.
+
+        Raises `NOT_CONTROLLER` if this node loses leadership first.
         """
         if offset <= self.image.offset:
             return
@@ -318,7 +325,7 @@ class RaftManager:
             return bootstrap_addresses(self._settings)[-2 - node_id]
         return self._node.endpoint_of(node_id)
 
-    # -- effects of the machine -------------------------------------------------------------------
+    # -- effects of the state machine -------------------------------------------------------------
 
     def _apply(self, item: Apply) -> None:
         if isinstance(item, Committed):
@@ -344,7 +351,7 @@ class RaftManager:
                 deposed(item.epoch)
 
     def _publish(self, delta: MetadataDelta) -> None:
-        """Call the publishers with what has changed, and complete who waited for it."""
+        """Pass a metadata delta to the callbacks, and wake the callers waiting for its records."""
         if delta.features_changed and not self.is_leader:
             self._require_supported(self.image)
         for callback in self._published:

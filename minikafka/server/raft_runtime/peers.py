@@ -1,8 +1,8 @@
-"""Requests to the other nodes of the quorum (Kafka's KafkaNetworkChannel): one connection to each.
+"""Sends Raft requests over one connection per peer (Kafka's KafkaNetworkChannel).
 
-Every request ends as `ResponseReceived` or `RequestFailed`, never from within `send`. A connection
-that breaks fails what was in flight at once, and the next request opens a new one: so a node learns
-within milliseconds that its leader's process has ended.
+Every request later results in `ResponseReceived` or `RequestFailed`, never from within `send`. A
+broken connection immediately fails its requests in flight, and the next request reconnects. A node
+therefore learns within milliseconds that its leader's process has exited.
 """
 
 from __future__ import annotations
@@ -36,9 +36,11 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 
 class QuorumPeers:
-    """Sends requests to nodes by id. `address_of` tells where a node listens, None if unknown;
-    `on_outcome` is called with the event that ends each request. `failures` says by node why the
-    last request got no response, None if it got one.
+    """Sends requests to the other nodes of the quorum, identified by node id.
+
+    `address_of` returns a node's address, or None if it is unknown. `on_outcome` receives the
+    result of each request. `failures` maps each node to the reason why its last request failed, or
+    to None if it succeeded.
     """
 
     def __init__(
@@ -64,7 +66,7 @@ class QuorumPeers:
         self.failures: dict[int, str | None] = {}
 
     def send(self, node_id: int, message: Message) -> None:
-        """Send a request; its outcome comes later."""
+        """Send a request. The outcome is reported later through `on_outcome`."""
         address = self._address_of(node_id)
         if address is None:
             self._fail_soon(node_id, message)
@@ -82,7 +84,10 @@ class QuorumPeers:
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
 
     def send_api_versions(self, asked: SendApiVersions) -> None:
-        """Ask a voter to be which kraft.version it supports; the outcome comes later."""
+        """Ask a new voter for its kraft.version range.
+
+        The result is reported through `on_outcome`.
+        """
         self._scope.spawn(self._find_kraft_versions(asked), f"versions of node {asked.voter_id}")
 
     async def _find_kraft_versions(self, asked: SendApiVersions) -> None:
@@ -99,7 +104,7 @@ class QuorumPeers:
         self._report(ApiVersionsReceived(asked.voter_id, found))
 
     def close(self) -> None:
-        """Close the connections; no outcome is reported any more."""
+        """Close all connections and stop reporting outcomes."""
         self._is_closed = True
         for peer in self._peers.values():
             peer.close()
@@ -162,7 +167,7 @@ class QuorumPeers:
 
 
 class _Peer:
-    """One node at one address. `waiting` are the requests until the connection is open."""
+    """The connection to one node. `waiting` holds requests until the connection is open."""
 
     __slots__ = ("address", "channel", "is_closed", "node_id", "waiting")
 

@@ -1,11 +1,11 @@
-"""Replays the metadata log: committed records into the image, all records into the controller.
+"""Replays the metadata log into the node's image and into its controller.
 
     appended ──► pending ──commit──► image (of this node, published with its delta)
-                    └── while this node leads ──► controller (decides on all that is appended)
+                    └── while this node leads ──► controller (sees all appended records)
 
-A standby controller has the committed records only. When it is elected, it also replays the pending
-ones, which the first entry of its epoch will commit. When it is deposed, it goes back to the
-committed ones: its last decisions may be in no other log.
+A standby controller sees only committed records. When it is elected, it also replays the pending
+records, which the first record of its epoch will commit. When it loses leadership, it reverts to
+the committed state, because its last decisions may not have reached any other node.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 
 
 class MetadataReplay:
-    """Feeds the image of this node, and its controller unless that is None (a broker only).
+    """Applies batches to this node's image and, unless it is None, to the controller.
 
-    `last_change` is the end of the last committed batch that had more than no-op records.
+    `last_change` is the end of the last committed batch that contained more than no-op records.
     """
 
     def __init__(self, controller: ClusterController | None) -> None:
@@ -47,38 +47,40 @@ class MetadataReplay:
 
     @property
     def in_transaction(self) -> bool:
-        """Whether the image lacks committed records, because their metadata transaction is open."""
+        """Whether an open metadata transaction is keeping committed records out of the image."""
         return self._loader.transaction_offset >= 0
 
     def append(self, batch: MetadataBatch) -> None:
-        """The log has this batch at its end."""
+        """Add a newly appended batch to the pending batches."""
         self._pending.add(batch.last_offset + 1, batch)
         if self._is_leading:
             self._replay_into_controller(batch)
 
     def truncate(self, end_offset: int) -> None:
-        """Forget the pending batches from `end_offset` on. Only a node that does not lead truncates
-        its log, and its controller has committed records only.
+        """Discard the pending batches from `end_offset` on.
+
+        The controller is unaffected, because only followers truncate and their controllers see only
+        committed records.
         """
         assert not self._is_leading, "a leader never truncates its log"
         assert end_offset > self.image.offset, "committed records are never truncated"
         self._pending.truncate(end_offset)
 
     def elected(self) -> None:
-        """This node leads: its controller replays the pending batches, too."""
+        """Replay the pending batches into the controller after this node becomes the leader."""
         self._is_leading = True
         for batch in self._pending:
             self._replay_into_controller(batch)
 
     def deposed(self) -> None:
-        """This node leads no more."""
+        """Revert the controller to the committed state after this node loses leadership."""
         self._is_leading = False
         controller = self._controller
         if controller is not None and controller.image.offset > self.image.offset:
             controller.reload(self._loader)
 
     def commit(self, high_watermark: int) -> MetadataDelta:
-        """Replay what is committed up to there; what that has changed."""
+        """Apply the pending batches below `high_watermark`, and return the resulting delta."""
         delta = MetadataDelta()
         loader = self._loader
         for batch in self._pending.take_committed(high_watermark):
@@ -91,7 +93,7 @@ class MetadataReplay:
         return delta
 
     def image_at(self, end_offset: int) -> MetadataImage:
-        """A copy of the image, with the pending batches below `end_offset` in it."""
+        """Return a copy of the image with the pending batches below `end_offset` applied."""
         loader = self._loader.copy()
         for batch in self._pending:
             if batch.last_offset < end_offset:
@@ -99,7 +101,7 @@ class MetadataReplay:
         return loader.image
 
     def load(self, end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataDelta:
-        """Replace everything below `end_offset` by a snapshot; what that has changed."""
+        """Replace the metadata with a snapshot that ends at `end_offset`, and return the delta."""
         image = image_of_snapshot(end_offset, epoch, snapshot)
         delta = difference(self.image, image)
         self.image.replace_with(image)
@@ -116,7 +118,7 @@ class MetadataReplay:
 
 
 def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataImage:
-    """The state that the snapshot with this id has."""
+    """Build the metadata image that a snapshot contains."""
     loader = MetadataLoader(MetadataImage())
     if end_offset > 0:
         loader.replay_batch(
@@ -133,7 +135,7 @@ def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> Metada
 def _replay(
     batch: MetadataBatch, records: Callable[..., None], control: Callable[..., None]
 ) -> None:
-    """Pass a batch on by its kind: metadata records, or control records of the quorum."""
+    """Pass a batch to `records` or to `control`, depending on its type."""
     place = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
     if batch.records is None:
         control(**place, kraft_version=batch.kraft_version)

@@ -1,7 +1,7 @@
-"""Requests of other nodes of the quorum: checked here, answered by the raft machine.
+"""Validates incoming Raft requests and passes them to the state machine.
 
-The machine reads no files: the records of Fetch responses and the bytes of FetchSnapshot responses
-are added here.
+The state machine does not read files, so this module adds the data to Fetch and FetchSnapshot
+responses.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _VOTER_CHANGES = (ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER, ApiKey.UPDATE
 
 
 class RaftRequestHandler:
-    """Passes requests to the machine by `enqueue`; `complete` answers them."""
+    """Submits requests to the state machine with `enqueue`, and responds in `complete`."""
 
     def __init__(
         self, cluster_id: str, log: RaftLog, enqueue: Callable[[RequestReceived], None]
@@ -48,14 +48,13 @@ class RaftRequestHandler:
         self._cluster_id = cluster_id
         self._log = log
         self._enqueue = enqueue
-        # The futures are the machine's tokens; a dict, for a set has another order in every run.
+        # The futures serve as the state machine's tokens. A dict, unlike a set, has the same order
+        # in every run.
         self._waiting: dict[asyncio.Future[Message], None] = {}
         self._is_closed = False
 
     async def handle(self, request: Message, version: int) -> Message:
-        """The response to Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch or FetchSnapshot, or to a
-        change of voters.
-        """
+        """Process an election, fetch or voter change request, and return the response."""
         error = self._error(request)
         if error:
             refusal: Any = response_class(request.api_key)()
@@ -75,7 +74,7 @@ class RaftRequestHandler:
     def _error(self, request: Any) -> ErrorCode:
         if self._is_closed:
             return ErrorCode.NOT_CONTROLLER
-        # UpdateRaftVoter is always answered by the machine, which names the leader.
+        # The state machine always answers UpdateRaftVoter, because the response names the leader.
         is_update = request.api_key == ApiKey.UPDATE_RAFT_VOTER
         if not is_update and request.cluster_id not in (None, self._cluster_id):
             return ErrorCode.INCONSISTENT_CLUSTER_ID
@@ -84,7 +83,7 @@ class RaftRequestHandler:
         return ErrorCode.NONE
 
     def complete(self, reply: Response | RecordsResponse | SnapshotResponse) -> None:
-        """Answer a request with what the machine has decided."""
+        """Send the state machine's response to a request, adding log or snapshot data if needed."""
         if isinstance(reply, RecordsResponse):
             assert isinstance(reply.message, FetchResponse)
             data = reply.message.responses[0].partitions[0]
@@ -99,7 +98,7 @@ class RaftRequestHandler:
             answer.set_result(reply.message)
 
     def close(self) -> None:
-        """Answer nothing any more."""
+        """Cancel the pending requests and reject all future requests."""
         self._is_closed = True
         for answer in self._waiting:
             answer.cancel()
@@ -125,7 +124,7 @@ class RaftRequestHandler:
 
 
 def _is_for_metadata_partition(request: Any) -> bool:
-    """Whether it names `__cluster_metadata-0` and nothing else."""
+    """Return whether the request refers to `__cluster_metadata-0` and no other partition."""
     if isinstance(request, FetchRequest):
         return is_for_metadata(request)
     if len(request.topics) != 1 or len(request.topics[0].partitions) != 1:

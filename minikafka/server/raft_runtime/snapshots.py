@@ -1,14 +1,16 @@
-"""Snapshots of the metadata: its log need not be kept, nor read, from the beginning (KIP-630).
+"""Writes metadata snapshots, so that the log need not be kept from its beginning (KIP-630).
 
-A new one is written after `metadata.log.max.record.bytes.between.snapshots` of new records, and
-after `metadata.log.max.snapshot.interval.ms` if anything has changed. Old log segments are removed
-by retention only, as in Kafka: when log and snapshots exceed `metadata.max.retention.bytes`,
-or the second oldest snapshot is older than `metadata.max.retention.ms`, the oldest goes, and with
-it what only it needs. One snapshot always stays.
+A snapshot is written after `metadata.log.max.record.bytes.between.snapshots` of new records, or
+after `metadata.log.max.snapshot.interval.ms` if anything has changed.
 
-The records of the image are collected in one go, for the image changes with the next commit; they
-are encoded and written piece by piece beside it. Measured with 10,000 partitions (CPython 3.11,
-2-vCPU machine): 36 ms to collect, 190 ms to encode, in pieces of less than a millisecond.
+As in Kafka, only retention deletes old data. It applies when the log and snapshots exceed
+`metadata.max.retention.bytes`, or the second oldest snapshot is older than
+`metadata.max.retention.ms`. The oldest snapshot is then deleted, together with the segments that
+the next snapshot covers. One snapshot is always kept.
+
+The image's records are collected in one step, because the next commit changes the image. They are
+then encoded in small slices between other work. With 10,000 partitions (CPython 3.11, 2-vCPU
+machine), collecting takes 36 ms, and encoding takes 190 ms in slices of under a millisecond.
 """
 
 from __future__ import annotations
@@ -39,15 +41,15 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 _RECORDS_PER_SLICE = 20
-"""Encoded between two turns of the loop: about 0.4 ms."""
+"""The number of records to encode per event loop iteration, which takes about 0.4 ms."""
 
 
 class MetadataSnapshots:
-    """Writes the snapshots of one node and removes old ones; `publish` is told of every commit.
+    """Writes a node's snapshots and deletes old ones. Call `publish` after every commit.
 
-    None is taken while a metadata transaction is open (`in_transaction`), for the image lacks its
-    records. If writing fails, that is logged, and the next snapshot is due after as many records
-    again: the node only needs longer to restart.
+    No snapshot is taken while a metadata transaction is open, because the image lacks its records.
+    A failed write is logged and retried when the next snapshot is due. Its only effect is a slower
+    restart.
     """
 
     def __init__(
@@ -78,19 +80,22 @@ class MetadataSnapshots:
         self._image: MetadataImage | None = None
 
     def start(self) -> None:
-        """Begin to count time; ends with the age clock."""
+        """Start the snapshot interval timer, which runs until the age clock is closed."""
         if self._settings.metadata_log_max_snapshot_interval_ms > 0:
             self._wait_for_interval()
 
     async def stop(self) -> None:
-        """Cancel a snapshot that is being written; it becomes visible in one last step."""
+        """Cancel any snapshot in progress.
+
+        This is safe because snapshots are written atomically.
+        """
         task, self._writing = self._writing, None
         if task is not None and not task.done():
             task.cancel()
             await asyncio.wait([task])
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Called after each commit, with the image as it is now."""
+        """Start a snapshot if enough records have been written since the last snapshot."""
         self._image = image
         new_bytes = self._log.segments.size_bytes - self._size_at_snapshot
         if new_bytes >= self._settings.metadata_log_max_record_bytes_between_snapshots:
@@ -113,7 +118,7 @@ class MetadataSnapshots:
 
     async def _write(self, image: MetadataImage) -> None:
         end_offset, epoch, contained_ms = image.offset + 1, image.epoch, image.wall_ms
-        # Not those of now: a change behind this offset may never be committed.
+        # Use the voters as of this offset, because a later change may never be committed.
         kraft_version, voters = self._node.voters_before(end_offset)
         level = image.features.get(METADATA_VERSION, 0)
         records = list(snapshot_records(image))
@@ -143,7 +148,9 @@ class MetadataSnapshots:
         _LOG.info("wrote snapshot %s of %d records, %d bytes", name, len(records), len(data))
 
     async def _clean(self) -> None:
-        """Apply retention: the oldest snapshots go, and the log below the oldest that stays."""
+        """Apply retention by deleting the oldest snapshots and the segments that are no longer
+        needed.
+        """
         present = self._snapshots_on_disk()
         total = self._log.segments.size_bytes + sum(status.size for _, _, status in present)
         old: list[str] = []
@@ -169,7 +176,7 @@ class MetadataSnapshots:
         return 0 <= settings.metadata_max_retention_ms < age_ms
 
     def _snapshots_on_disk(self) -> list[tuple[int, int, FileStatus]]:
-        """(end offset, epoch, file) of the snapshots, oldest first."""
+        """Return the (end offset, epoch, file status) of each snapshot, oldest first."""
         found = []
         for status in self._disk.scan(self._directory):
             parsed = parse_snapshot_name(status.name)
@@ -178,7 +185,7 @@ class MetadataSnapshots:
         return sorted(found, key=lambda snapshot: snapshot[:2])
 
     def _size_below(self, offset: int) -> int:
-        """About how many bytes of the log lie below `offset`."""
+        """Estimate the number of bytes in the log below `offset`."""
         log = self._log
         count = log.log_end_offset - log.log_start_offset
         below = min(max(offset - log.log_start_offset, 0), count)

@@ -1,17 +1,19 @@
-"""Checks and formats the log directories of a node before anything is started on them.
+"""Validates and formats a node's log directories at startup.
 
-A directory belongs to this node when its meta.properties say so, with the same cluster id in all.
-Empty ones are formatted here, a step that Kafka leaves to its user (`kafka-storage format`): a
-sole voter makes up the cluster id unless it is given, others find it out (`cluster_id.py`). One
-that is empty among others that are not may be the mount point of a disk that is missing: a broker
-formats it when the metadata show that it misses none (`Storage.unformatted`). The files are those
-of Kafka's tool:
+Each directory's meta.properties must name this node, and all must have the same cluster id. Empty
+directories are formatted automatically, whereas Kafka requires `kafka-storage format`. If no
+cluster id is given, a sole voter generates one and other nodes discover it (`cluster_id.py`).
+
+An empty directory next to formatted ones may be the mount point of a missing disk. A broker formats
+it only once the metadata shows that no directory is missing (`Storage.unformatted`).
+
+Formatting writes the same files as Kafka's tool:
 
     bootstrap.checkpoint                       the first metadata records of the cluster (features)
-    __cluster_metadata-0/000…-000….checkpoint  the voters, if they are to be dynamic (KIP-853)
-    meta.properties                            node, cluster and directory id; written last
+    __cluster_metadata-0/000…-000….checkpoint  the voter set, for dynamic voters only (KIP-853)
+    meta.properties                            the node, cluster and directory ids, written last
 
-Directories that Apache Kafka has formatted or used are taken as they are.
+Directories that Apache Kafka has formatted or used are accepted unchanged.
 """
 
 from __future__ import annotations
@@ -49,11 +51,11 @@ DYNAMIC_KRAFT_VERSION = 1
 
 
 class StorageError(Exception):
-    """The node must not start on these directories; the text says why and what to do."""
+    """Raised when the node cannot safely use its directories. The message explains why."""
 
 
 class FirstMetadata:
-    """What a metadata log begins with: `records`, and `voters` unless they are configured."""
+    """The bootstrap records of a new metadata log, and its voters if they are dynamic."""
 
     __slots__ = ("records", "voters", "wall_ms")
 
@@ -66,11 +68,13 @@ class FirstMetadata:
 
 
 class Storage(NamedTuple):
-    """The directories of one node: `directory_ids` by path, in the order of `log.dirs`; those that
-    cannot be read are left out.
+    """The validated directories of a node.
 
-    `unformatted` are those among them that are empty, with what they would be formatted as.
-    `metadata_directory` holds the metadata log and may be a directory of its own.
+    Attributes:
+        directory_ids: The id of each readable log directory by path, in the order of `log.dirs`.
+        metadata_directory: The directory that holds the metadata log. It need not be in `log.dirs`.
+        unformatted: The log directories that are still empty, with the properties to format them
+            with.
     """
 
     cluster_id: str
@@ -93,11 +97,12 @@ def prepare_storage(
     wall_ms: int,
     cluster_id: str | None = None,
 ) -> Storage:
-    """Check the directories of this node and format them if they are empty.
+    """Validate this node's directories, and format them if they are empty.
 
-    `cluster_id` is the one that the user gave. One that cannot be read is left out, which makes it
-    offline, unless it is the metadata log's. Blocks on the disk: for the start only. StorageError
-    for directories of another node or cluster, or that contradict each other; OSError.
+    `cluster_id` is the id that the user specified, if any. An unreadable log directory is treated
+    as offline, but an unreadable metadata directory raises `OSError`. Raises `StorageError` if the
+    directories belong to another node or cluster, or are inconsistent. This function blocks on disk
+    I/O, so use it only at startup.
     """
     metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
     found: dict[str, MetaProperties | None] = {}
@@ -150,9 +155,9 @@ def prepare_storage(
 
 
 def read_bootstrap(disk: Disk, metadata_directory: str) -> list[MetadataRecord]:
-    """The first metadata records of the cluster, as formatting left them.
+    """Return the cluster's first metadata records from `bootstrap.checkpoint`.
 
-    Without the file they are those that this version would write.
+    If the file is missing, return this version's default records.
     """
     path = f"{metadata_directory}/{BOOTSTRAP_FILE}"
     try:
@@ -174,7 +179,7 @@ def _read_meta(disk: Disk, path: str) -> MetaProperties | None:
 def _agreed_cluster_id(
     node_id: int, found: dict[str, MetaProperties | None], given: str | None
 ) -> str | None:
-    """The cluster that all directories belong to, `given` if none is formatted."""
+    """Return the cluster id that all formatted directories share, or `given` if all are empty."""
     agreed, said_by = given, "--cluster-id"
     for path, meta in found.items():
         if meta is None:
@@ -194,7 +199,7 @@ def _agreed_cluster_id(
 
 
 def lacks_cluster_id(settings: BrokerSettings, disk: Disk) -> bool:
-    """Whether a cluster id must be found out before `prepare_storage`."""
+    """Return whether the node must discover its cluster id before calling `prepare_storage`."""
     if is_sole_voter(settings):
         return False
     for path in dict.fromkeys((*settings.log_dirs, settings.metadata_log_dir or "")):
@@ -202,12 +207,12 @@ def lacks_cluster_id(settings: BrokerSettings, disk: Disk) -> bool:
             if path and _read_meta(disk, path) is not None:
                 return False
         except OSError:
-            continue  # reported by `prepare_storage`
+            continue  # `prepare_storage` reports the error.
     return True
 
 
 def is_sole_voter(settings: BrokerSettings) -> bool:
-    """Whether the settings name no other voter: then this node may create a new cluster."""
+    """Return whether this node is the only configured voter, and so may create a new cluster."""
     if not settings.is_controller:
         return False
     voters = settings.controller_quorum_voters
@@ -217,7 +222,10 @@ def is_sole_voter(settings: BrokerSettings) -> bool:
 
 
 class OwnAddress:
-    """The ways in which a file may name this node's own controller, as Kafka's sample file does."""
+    """Recognizes the addresses by which a configuration file may refer to this node's controller.
+
+    Kafka's sample configuration, for example, lists the node itself as a bootstrap server.
+    """
 
     def __init__(self, settings: BrokerSettings) -> None:
         own = settings.controller_listeners()
@@ -228,7 +236,7 @@ class OwnAddress:
         self._hosts |= {"localhost", "127.0.0.1", "::1", socket.gethostname()}
 
     def is_meant(self, server: str) -> bool:
-        """`host:port`"""
+        """Return whether `server`, given as `host:port`, refers to this node's controller."""
         address = parse_host_and_port(server)
         return address is not None and address[0] in self._hosts and address[1] in self._ports
 
@@ -236,7 +244,7 @@ class OwnAddress:
 def _first_metadata(
     settings: BrokerSettings, directory_id: UUID, wall_ms: int
 ) -> FirstMetadata | None:
-    """What a controller writes first; None on a node that is only a broker."""
+    """Return the initial metadata for a controller, or None for a broker-only node."""
     if not settings.is_controller:
         return None
     voters = None
@@ -248,9 +256,9 @@ def _first_metadata(
 def format_directory(
     disk: Disk, path: str, meta: MetaProperties, first: FirstMetadata | None = None
 ) -> None:
-    """Format an empty directory; `first` is for the directory of a controller's metadata log.
+    """Format an empty directory. Pass `first` for a controller's metadata directory.
 
-    StorageError when another process uses the directory; OSError.
+    Raises `StorageError` if another process has locked the directory, and `OSError` on I/O errors.
     """
     disk.mkdir(path, parents=True)
     try:
@@ -260,7 +268,7 @@ def format_directory(
     try:
         if first is not None:
             _write_metadata_files(disk, path, first)
-        # Last: a directory with meta.properties counts as formatted.
+        # Write meta.properties last, because its presence marks the directory as formatted.
         LogDirectory.write_meta(disk, path, meta)
     finally:
         lock.release()
@@ -286,7 +294,7 @@ def _write_metadata_files(disk: Disk, path: str, first: FirstMetadata) -> None:
 
 
 def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
-    """This node as the first dynamic voter, with its advertised controller listeners."""
+    """Return this node as the initial dynamic voter, with its advertised controller listeners."""
     told = {listener.name: listener for listener in settings.advertised_listeners}
     listeners = [told.get(each.name, each) for each in settings.controller_listeners()]
     endpoints = [
@@ -297,7 +305,10 @@ def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
 
 
 def _require_metadata_log(disk: Disk, metadata_directory: str) -> None:
-    """StorageError for partitions without a metadata log: all would be set aside as strays."""
+    """Raise `StorageError` if there are partition directories but no metadata log.
+
+    Starting with empty metadata would mark all of those partitions as stray.
+    """
     log = f"{metadata_directory}/{METADATA_LOG}"
     if disk.exists(log) and any(
         name.endswith((".log", ".checkpoint")) for name in disk.listdir(log)

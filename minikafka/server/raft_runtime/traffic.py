@@ -1,12 +1,14 @@
-"""Counters of this node's part in the quorum, for its metrics."""
+"""Counters for this node's Raft traffic, which the metrics endpoint exports."""
 
 from dataclasses import dataclass
 
 
 @dataclass(slots=True)
 class QuorumTraffic:
-    """Since the start: its requests to other nodes and their responses, without headers; and how
-    often and how long it has waited, as the leader, for records to be committed.
+    """Totals since startup for this node's outgoing Raft requests and their responses.
+
+    Byte counts exclude headers. `commits` and `commit_wait_s` measure how often and how long this
+    node has waited for commits as the leader.
     """
 
     requests: int = 0

@@ -1,4 +1,4 @@
-"""Says whom a node is waiting for while its quorum has no leader, at a start and later."""
+"""Logs which voters a node is waiting for while the quorum has no leader."""
 
 from __future__ import annotations
 
@@ -16,15 +16,17 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.quorum")
 
 ELECTION_S: Final = 2.0
-"""An ordinary election is over by then."""
+"""The time within which a normal election finishes."""
 _BACKOFF: Final = 4
 _LONGEST_SILENCE_S: Final = 300.0
 
 
 class LeaderWait:
-    """One warning after two seconds without a leader, further ones ever more rarely, and a line
-    when the wait is over. `describe` says where another node is and what became of the last request
-    to it; `bootstrap_ids` stand for the voters until these are known.
+    """Warns at growing intervals while there is no leader, and logs when a leader is found.
+
+    The first warning comes after two seconds. `describe` returns a node's address and the outcome
+    of the last request to it. `bootstrap_ids` are reported instead of the voters until those are
+    known.
     """
 
     def __init__(
@@ -39,7 +41,7 @@ class LeaderWait:
         self._was_reported = False
 
     def update(self) -> None:
-        """The machine has made a step."""
+        """Start or stop the warning timer after a step of the Raft state machine."""
         node, state = self._node, self._node.state
         if not (node.is_leader or (isinstance(state, FollowerState) and state.has_live_leader)):
             if self._timer is None:
@@ -52,7 +54,7 @@ class LeaderWait:
             self.close()
 
     def close(self) -> None:
-        """Report nothing more of this wait."""
+        """Cancel the warning timer."""
         if self._timer is not None:
             self._timer.cancel()
         self._timer, self._was_reported = None, False

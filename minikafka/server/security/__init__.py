@@ -1,6 +1,6 @@
-"""Security: who is at the other end of a connection, and what they may do.
+"""Authentication, encryption and authorization for a node's connections.
 
-`node.NodeSecurity` is made from a node's settings before anything is written or bound; what it
-cannot provide ends the start. It gives each listener its `ListenerSecurity`, and the node's own
-connections to brokers and controllers their `ChannelBuilder`.
+`node.NodeSecurity` is built from the settings before the node writes files or binds ports, so an
+unusable security configuration fails at startup. It provides a `ListenerSecurity` for each
+listener, and a `ChannelBuilder` for the node's connections to brokers and controllers.
 """

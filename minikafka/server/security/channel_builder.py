@@ -1,4 +1,4 @@
-"""Opens a node's connections to other nodes (Kafka: ChannelBuilders.clientChannelBuilder)."""
+"""Opens a node's connections to other nodes (Kafka's ChannelBuilders.clientChannelBuilder)."""
 
 from __future__ import annotations
 
@@ -25,8 +25,10 @@ C = TypeVar("C", bound=Channel)
 
 
 class ChannelBuilder:
-    """Every channel from this node to one listener of the others is opened here: those of replica
-    fetchers and transaction coordinators, of the quorum, and to the active controller.
+    """Opens connections to one listener of other nodes, with that listener's TLS and SASL settings.
+
+    Replica fetchers, transaction coordinators, the Raft client and the controller channel all use
+    it.
     """
 
     def __init__(self, login: NodeLogin | None = None, tls: SslFactory | None = None) -> None:
@@ -35,7 +37,10 @@ class ChannelBuilder:
         self._tls_failures: dict[tuple[str, int], str] = {}
 
     async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
-        """Connect, agree on versions and log in, each within `timeout_s`. Raises ConnectFailed."""
+        """Connect, negotiate API versions and authenticate, allowing `timeout_s` for each step.
+
+        Raises `ConnectFailed` if any step fails.
+        """
         if self._login is None:
             return await self._connect(Channel, (host, port), client_id, timeout_s)
         channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s)
@@ -65,7 +70,7 @@ class ChannelBuilder:
         return channel
 
     def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
-        """Callers take a failure for a node that is down, and try again in silence."""
+        """Log a new TLS failure, because callers would otherwise retry silently."""
         while not isinstance(error, ssl.SSLError):
             if error.__cause__ is None:
                 return

@@ -1,4 +1,4 @@
-"""What goes wrong when security is set up, and when a peer says who it is."""
+"""Exceptions for invalid security settings and for failed TLS handshakes."""
 
 import ssl
 from typing import Final
@@ -11,18 +11,19 @@ _TLS_REASONS: Final = {
 
 
 class SecurityConfigError(Exception):
-    """Settings ask for security that cannot be had.
+    """Raised when the security settings are invalid or unsupported.
 
-    The text is one line for the operator. It names keys and files, and never a secret.
+    The message is a single line for the operator. It may name settings and files, but never
+    contains a secret.
     """
 
 
 class HandshakeRefused(Exception):
-    """TLS does not let a client in; the text says why, for the log."""
+    """Raised when a client is rejected during the TLS handshake. The message is for the log."""
 
 
 def tls_reason(error: ssl.SSLError) -> str:
-    """Why TLS has failed, in words for the log."""
+    """Return a readable explanation of a TLS error for the log."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"the certificate is not accepted: {error.verify_message}"
     reason = getattr(error, "reason", None) or str(error)

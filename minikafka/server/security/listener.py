@@ -1,4 +1,4 @@
-"""What a listener asks of those who connect to it."""
+"""Describes the authentication and encryption that a listener requires from its clients."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class ListenerSecurity(NamedTuple):
-    """The security of one listener; `protocol` is one of Kafka's four security protocols."""
+    """The security configuration of one listener. `protocol` is a Kafka security protocol name."""
 
     protocol: str
     sasl: SaslListener | None = None
@@ -18,7 +18,7 @@ class ListenerSecurity(NamedTuple):
 
     @property
     def is_anonymous(self) -> bool:
-        """Whether a client gets in without a login and without a certificate."""
+        """Whether clients can connect without SASL authentication and without a certificate."""
         needs_certificate = (
             self.tls is not None and self.tls.contexts.config.client_auth == "required"
         )

@@ -1,4 +1,4 @@
-"""The security of one node, put together from its settings."""
+"""Builds and updates a node's TLS and SASL configuration from its settings."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ logger = logging.getLogger("minikafka.security")
 
 
 class NodeSecurity:
-    """Owns the security of each listener, and of the connections that this node opens.
+    """Owns the security configuration of each listener and of the node's outgoing connections.
 
-    `to_brokers` connects to the listener between brokers, `to_controllers` to the first of
-    `controller.listener.names`; each uses the settings of that listener, as in Kafka. The node
-    sets `is_starting` while it catches up with the settings that were altered before its start.
+    `to_brokers` connects to the inter-broker listener, and `to_controllers` to the first listener
+    in `controller.listener.names`. As in Kafka, each uses that listener's settings. The node sets
+    `is_starting` while it replays the dynamic configs from before its startup.
     """
 
     def __init__(
@@ -38,7 +38,10 @@ class NodeSecurity:
         wall_clock: WallClock | None = None,
         scope: Scope | None = None,
     ) -> None:
-        """Only SASL needs the clock, and the scope for its tasks. Raises SecurityConfigError."""
+        """Load the security settings. Raises `SecurityConfigError` if they are unusable.
+
+        `wall_clock` and `scope` are required only if a listener uses SASL.
+        """
         self.is_starting = False
         self._settings = settings
         self._wall_clock = wall_clock
@@ -50,32 +53,40 @@ class NodeSecurity:
         for listener in settings.listeners:
             self.of_listener(listener)
         self.to_controllers = self._channel_builder(settings.controller_listener_names[0])
-        self.to_brokers = self.to_controllers  # a mere controller sends brokers nothing
+        self.to_brokers = self.to_controllers  # A controller-only node never connects to brokers.
         if settings.is_broker:
             self.to_brokers = self._channel_builder(settings.inter_broker_listener_name)
 
     def of_listener(self, listener: Listener) -> ListenerSecurity:
-        """Also of one that is added while the node runs. Raises SecurityConfigError."""
+        """Return a listener's security configuration, creating it if the listener is new.
+
+        Raises `SecurityConfigError` if the listener's settings are unusable.
+        """
         key = listener.name, listener.security_protocol
         if key not in self._listeners:
             self._listeners[key] = self._listener_security(*key)
         return self._listeners[key]
 
     def follows(self, security: ListenerSecurity) -> bool:
-        """Whether changes still reach it: not once its listener has been out of the settings."""
+        """Return whether `security` still receives updates, which stops when its listener is
+        removed.
+        """
         return any(each is security for each in self._listeners.values())
 
     async def start(self, image: MetadataImage) -> None:
-        """Before anybody is let in; `image` is the node's. Raises SecurityConfigError."""
+        """Attach the metadata image and wait for any OAuth keys, before accepting connections.
+
+        Raises `SecurityConfigError` if the keys cannot be loaded.
+        """
         self._image = image
         if self._sasl is not None:
             self._sasl.credentials.image = image
             await self._sasl.keys_loaded()
 
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str] = ()) -> None:
-        """SecurityConfigError if `reconfigure` could not follow these settings.
+        """Raise `SecurityConfigError` if `reconfigure` would be unable to apply `settings`.
 
-        `altered_keys` are set by the change, be it to the values that they have.
+        `altered_keys` are the keys that the change sets, even if their values stay the same.
         """
         present = {each.name: each.security_protocol for each in self._settings.listeners}
         for name, _, _, protocol in settings.listeners:
@@ -91,10 +102,10 @@ class NodeSecurity:
             self._node_sasl().validate(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """The settings in effect; connections that are open keep what they have."""
+        """Apply new settings to future connections. Open connections are not affected."""
         self._settings = settings
         for key in self._listeners.keys() - _in_use(settings):
-            del self._listeners[key]  # one that comes back under its name begins anew
+            del self._listeners[key]  # A listener that is added again starts from scratch.
             self._tls.pop(key, None)
         altered = () if self._image is None else self._image.broker_configs(settings.node_id)
         for factory in self._tls.values():
@@ -117,7 +128,7 @@ class NodeSecurity:
         return self._sasl
 
     def _ssl_factory(self, name: str, protocol: str) -> SslFactory | None:
-        """One for a listener and for the connections to its likes: both are renewed together."""
+        """Return a listener's TLS factory, which incoming and outgoing connections share."""
         if protocol.endswith("SSL") and (name, protocol) not in self._tls:
             self._tls[name, protocol] = _new_ssl_factory(self._settings, name, protocol)
         return self._tls.get((name, protocol))
@@ -142,6 +153,6 @@ def _new_ssl_factory(settings: BrokerSettings, name: str, protocol: str) -> SslF
 
 
 def _in_use(settings: BrokerSettings) -> set[tuple[str, str]]:
-    """(name, protocol) of the node's listeners, and of the controllers' that it connects to."""
+    """Return the (name, protocol) of this node's listeners and of the controller listeners."""
     names = {*(each.name for each in settings.listeners), *settings.controller_listener_names}
     return {found for found in security_protocols(settings).items() if found[0] in names}

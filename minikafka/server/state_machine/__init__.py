@@ -1,10 +1,10 @@
-"""Replicated state machines: what the controller and the coordinators have in common.
+"""The building blocks that the controller and the coordinators share as replicated state machines.
 
-A command *decides*: it reads the state and returns a `Decision`, records and a response. Its host
-appends the records and *replays* them, which changes the state, so that the next command is decided
-on the new one. Responses wait in a `CommitQueue` until the records are committed. A response
-without records waits until everything appended before it is committed.
+A command reads the state and returns a `Decision`, which holds records and a response. The runtime
+appends the records and replays them to update the state, so the next command sees the changes.
+Responses wait in a `CommitQueue` until their records are committed. A response without records
+waits until all earlier records are committed.
 
-The state machines are in `controller` and `coordinators`, their hosts in `controller_server` and
-`coordinators.runtime`.
+The state machines are in `controller_core` and `coordinators`, and their runtimes are in
+`controller_runtime` and `coordinators.runtime`.
 """

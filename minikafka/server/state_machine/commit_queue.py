@@ -1,4 +1,4 @@
-"""The queue of what waits for records to be committed, in the order of the log."""
+"""A queue of entries that wait, in log order, for their records to be committed."""
 
 from __future__ import annotations
 
@@ -10,10 +10,9 @@ T = TypeVar("T")
 
 
 class CommitQueue(Generic[T]):
-    """Entries with the end offset that the high watermark has to reach for each.
+    """A FIFO queue in which each entry waits for the high watermark to reach its end offset.
 
-    Entries come as the log grows, so their offsets never go down, and they leave in that order: an
-    answer never overtakes one that was decided before it.
+    Offsets never decrease, so a response never overtakes a response that was decided earlier.
     """
 
     __slots__ = ("_waiting",)
@@ -26,21 +25,21 @@ class CommitQueue(Generic[T]):
 
     @property
     def first(self) -> T:
-        """The entry that has waited longest; there must be one."""
+        """The oldest entry. The queue must not be empty."""
         return self._waiting[0][1]
 
     def add(self, end_offset: int, entry: T) -> None:
-        """`entry` waits until everything below `end_offset` is committed."""
+        """Add `entry`, which waits until all records below `end_offset` are committed."""
         waiting = self._waiting
         assert not waiting or waiting[-1][0] <= end_offset, "a log grows at its end"
         waiting.append((end_offset, entry))
 
     def take(self) -> T:
-        """The first entry, which waits no more."""
+        """Remove and return the oldest entry."""
         return self._waiting.popleft()[1]
 
     def take_committed(self, high_watermark: int) -> list[T]:
-        """The entries whose wait is over, first come first."""
+        """Remove and return the entries whose records are now committed, oldest first."""
         waiting = self._waiting
         taken = []
         while waiting and waiting[0][0] <= high_watermark:
@@ -48,17 +47,17 @@ class CommitQueue(Generic[T]):
         return taken
 
     def truncate(self, end_offset: int) -> None:
-        """The log has been truncated to `end_offset`: what waited for more is void."""
+        """Discard the entries whose records were removed by a truncation to `end_offset`."""
         waiting = self._waiting
         while waiting and waiting[-1][0] > end_offset:
             waiting.pop()
 
     def __iter__(self) -> Iterator[T]:
-        """The entries that wait, first come first."""
+        """Iterate over the waiting entries, oldest first."""
         return (entry for _, entry in self._waiting)
 
     def take_all(self) -> list[T]:
-        """Every entry: nothing will be committed here any more."""
+        """Remove and return all entries, whether or not their records are committed."""
         taken = [entry for _, entry in self._waiting]
         self._waiting.clear()
         return taken

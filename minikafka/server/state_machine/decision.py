@@ -1,4 +1,4 @@
-"""The result of a command of a replicated state machine: records to append, and the response."""
+"""The result of a state machine command, which consists of records to append and a response."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ ResponseT = TypeVar("ResponseT", covariant=True)
 
 
 class Decision(Generic[RecordsT, ResponseT]):
-    """Records to append, and the response to give once they are committed.
+    """The records to append, and the response to send once they are committed.
 
-    Deciding has changed nothing that is replicated: a decision whose append fails never happened.
+    Creating a decision does not change any replicated state, so a decision whose append fails has
+    no effect.
     """
 
     __slots__ = ("records", "response")

@@ -1,1 +1,1 @@
-"""The commands that say who may do what and how much: ACLs, credentials, tokens, quotas."""
+"""Controller commands for ACLs, SCRAM credentials, delegation tokens and client quotas."""

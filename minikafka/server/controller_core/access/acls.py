@@ -1,6 +1,7 @@
-"""CreateAcls (30) and DeleteAcls (31): ACLs as metadata (KIP-801).
+"""Handles CreateAcls and DeleteAcls, which store ACLs in the metadata log (KIP-801).
 
-Each binding or filter of a request fails alone; the texts are Kafka's.
+Errors are reported separately for each binding or filter of a request. The error messages match
+Kafka's.
 """
 
 from __future__ import annotations
@@ -47,10 +48,11 @@ if TYPE_CHECKING:
 def create_acls(
     state: ControllerState, request: CreateAclsRequest, context: ControllerRequestContext
 ) -> Decision[CreateAclsResponse]:
-    """An ACL that is there already is no error.
+    """Create the requested ACLs. Creating an ACL that already exists is not an error.
 
-    KafkaError 54 without an authorizer, 44 for too many, and -1, as in Kafka, if one has a value
-    that only filters may have.
+    The whole request fails with `SECURITY_DISABLED` if no authorizer is configured, and with
+    `POLICY_VIOLATION` if it contains too many ACLs. As in Kafka, it fails with
+    `UNKNOWN_SERVER_ERROR` if an ACL contains a value that is only valid in filters.
     """
     _require_authorizer(state)
     if any(map(_is_a_filter, request.creations)):
@@ -118,7 +120,10 @@ def _record(acl_id: UUID, asked: AclCreation) -> AccessControlEntryRecord:
 def delete_acls(
     state: ControllerState, request: DeleteAclsRequest, context: ControllerRequestContext
 ) -> Decision[DeleteAclsResponse]:
-    """Each filter is told what it has matched. KafkaError 54 without an authorizer."""
+    """Delete the ACLs that match the filters, and list the deleted ACLs for each filter.
+
+    Raises `SECURITY_DISABLED` if no authorizer is configured.
+    """
     _require_authorizer(state)
     removed: dict[UUID, None] = {}
     results = []

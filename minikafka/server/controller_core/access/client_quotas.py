@@ -1,7 +1,8 @@
-"""AlterClientQuotas (49): limits of users, client ids and addresses, kept as metadata (KIP-546).
+"""Handles AlterClientQuotas, which stores quotas in the metadata log (KIP-546).
 
-An entity is a user, a client id, both, or an address; a name of None is the default of all that
-have none of their own. Entities are changed as a whole or not at all, and fail alone.
+A quota entity is a user, a client id, a combination of both, or an IP address. An entity whose name
+is None holds the default quotas. The changes to each entity are applied atomically, and errors are
+reported per entity.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ USER: Final = "user"
 CLIENT_ID: Final = "client-id"
 IP: Final = "ip"
 
-# key -> largest whole value and its type; None where the rate may be a fraction.
+# Each quota key maps to its maximum value and the name of its integer type, or to None if the rate
+# may be fractional.
 _LONG: Final = (2**63 - 1, "a LONG")
 _USER_AND_CLIENT_KEYS: Final[dict[str, tuple[int, str] | None]] = {
     "producer_byte_rate": _LONG,
@@ -51,7 +53,7 @@ _FRACTION: Final = 1e-6
 def alter_client_quotas(
     state: ControllerState, request: AlterClientQuotasRequest, context: ControllerRequestContext
 ) -> Decision[AlterClientQuotasResponse]:
-    """Set and remove quotas; an entity that comes twice is refused, not applied twice."""
+    """Set and remove client quotas. An entity that appears twice in the request is rejected."""
     asked: dict[QuotaEntity, list[OpData]] = {}
     repeated: set[QuotaEntity] = set()
     for entry in request.entries:
@@ -107,7 +109,10 @@ def _changes(
 
 
 def _keys_of(entity: QuotaEntity) -> dict[str, tuple[int, str] | None]:
-    """The quotas that such an entity can have. KafkaError 42 if there is no such entity."""
+    """Return the quota keys that are valid for `entity`.
+
+    Raises `INVALID_REQUEST` if the entity itself is invalid.
+    """
     if not entity:
         raise _invalid("Invalid empty client quota entity")
     for kind, name in entity:
@@ -130,7 +135,10 @@ def _keys_of(entity: QuotaEntity) -> dict[str, tuple[int, str] | None]:
 
 
 def _is_address(text: str) -> bool:
-    """An address, or what could be a host's name; unlike Kafka we do not ask the DNS for it."""
+    """Return whether `text` is an IP address or looks like a host name.
+
+    Unlike Kafka, the controller does not resolve the name in DNS.
+    """
     if _HOST_CHARACTERS.issuperset(text):
         return True
     try:

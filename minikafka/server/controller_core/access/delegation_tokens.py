@@ -1,7 +1,8 @@
-"""CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40); KIP-48.
+"""Handles CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken (KIP-48).
 
-A token lets its holder log in as its owner until it expires. Owner and renewers may move that
-moment, up to the token's maximum; nobody else may, not even a super user. Times are wall times.
+A client that holds a token can authenticate as the token's owner until the token expires. Only the
+owner and the renewers can change the expiry time, up to the token's maximum lifetime. Even super
+users cannot. All times are wall-clock times.
 """
 
 from __future__ import annotations
@@ -41,13 +42,15 @@ if TYPE_CHECKING:
     from minikafka.server.controller_core.state import ControllerState
 
 FEATURE_3_6_IV2: Final = 14
-"""The metadata.version that first has these records."""
+"""The first metadata.version that supports delegation token records."""
 _VERSION_OF_REQUESTER: Final = 3
 
 
 def require_own_login(principal: KafkaPrincipal) -> None:
-    """KafkaError 64 for who has not proved who he is, or has by a token: its holder could else make
-    himself new ones for ever.
+    """Reject clients that are anonymous or that authenticated with a delegation token.
+
+    Without this check, the holder of a token could keep creating new tokens forever. Raises
+    `DELEGATION_TOKEN_REQUEST_NOT_ALLOWED`.
     """
     if principal.token_authenticated or principal == ANONYMOUS:
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
@@ -56,7 +59,15 @@ def require_own_login(principal: KafkaPrincipal) -> None:
 def create_delegation_token(
     state: ControllerState, request: CreateDelegationTokenRequest, context: ControllerRequestContext
 ) -> Decision[CreateDelegationTokenResponse]:
-    """KafkaError: 65 for another's without the right, 67 for who is no `User`, 42, 61, 35."""
+    """Create a delegation token for the requester or for the owner named in the request.
+
+    Raises:
+        DELEGATION_TOKEN_AUTHORIZATION_FAILED: The requester may not create tokens for that owner.
+        INVALID_PRINCIPAL_TYPE: The owner or a renewer is not of type `User`.
+        INVALID_REQUEST: A principal is too long to be stored.
+        DELEGATION_TOKEN_AUTH_DISABLED: No secret key is configured.
+        UNSUPPORTED_VERSION: The metadata.version does not support delegation tokens.
+    """
     requester, wall_ms = context.caller.principal, context.wall_ms
     require_own_login(requester)
     owner = owner_of(request, requester)
@@ -65,7 +76,8 @@ def create_delegation_token(
     renewers = [
         KafkaPrincipal(each.principal_type, each.principal_name) for each in request.renewers
     ]
-    # A token logs in as the User of its owner's name, so a right on another type must not make one.
+    # A token authenticates as the User with its owner's name, so permission to create tokens for
+    # another principal type must not be enough to obtain a token.
     if any(principal.type != "User" for principal in (owner, *renewers)):
         raise KafkaError(ErrorCode.INVALID_PRINCIPAL_TYPE)
     if any(len(str(each).encode()) > SHORT_MAX for each in (owner, requester, *renewers)):
@@ -91,7 +103,7 @@ def create_delegation_token(
 
 
 def owner_of(request: CreateDelegationTokenRequest, requester: KafkaPrincipal) -> KafkaPrincipal:
-    """Whom the request names (KIP-373), or else who has sent it."""
+    """Return the token owner named in the request (KIP-373), which defaults to the requester."""
     if not request.owner_principal_name:
         return requester
     return KafkaPrincipal(request.owner_principal_type or "", request.owner_principal_name)
@@ -100,7 +112,10 @@ def owner_of(request: CreateDelegationTokenRequest, requester: KafkaPrincipal) -
 def creation_response(
     owner: KafkaPrincipal, requester: KafkaPrincipal, version: int
 ) -> CreateDelegationTokenResponse:
-    """One without a token yet: a refusal names these two as well."""
+    """Build a response that names the owner and the requester but contains no token yet.
+
+    Error responses also have to name these two principals.
+    """
     response = CreateDelegationTokenResponse(
         principal_type=owner.type,
         principal_name=owner.name,
@@ -117,7 +132,11 @@ def creation_response(
 def renew_delegation_token(
     state: ControllerState, request: RenewDelegationTokenRequest, context: ControllerRequestContext
 ) -> Decision[RenewDelegationTokenResponse]:
-    """It expires after the period asked for, at most the configured one. KafkaError 62, 66, 63."""
+    """Extend a token's expiry time by the requested period, capped at the configured period.
+
+    Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_EXPIRED` or
+    `DELEGATION_TOKEN_OWNER_MISMATCH`.
+    """
     require_own_login(context.caller.principal)
     token = _find(state, request.hmac)
     _require_valid(token, context.wall_ms)
@@ -131,7 +150,11 @@ def renew_delegation_token(
 def expire_delegation_token(
     state: ControllerState, request: ExpireDelegationTokenRequest, context: ControllerRequestContext
 ) -> Decision[ExpireDelegationTokenResponse]:
-    """It expires after the period; with a negative one it is removed. KafkaError 62, 63, 66."""
+    """Make a token expire after the requested period, or remove it if the period is negative.
+
+    Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_OWNER_MISMATCH` or
+    `DELEGATION_TOKEN_EXPIRED`.
+    """
     require_own_login(context.caller.principal)
     token = _find(state, request.hmac)
     _require_owner_or_renewer(token, context.caller.principal)
@@ -147,7 +170,7 @@ def expire_delegation_token(
 
 
 def expired_tokens(state: ControllerState, wall_ms: int) -> Iterator[RemoveDelegationTokenRecord]:
-    """The records that remove them."""
+    """Yield a removal record for each delegation token that has expired at `wall_ms`."""
     for token in state.image.delegation_tokens.values():
         if is_expired(token, wall_ms):
             yield RemoveDelegationTokenRecord(token_id=token.token_id)

@@ -1,7 +1,8 @@
-"""AlterUserScramCredentials (51): what SCRAM logins are checked against, as metadata (KIP-554).
+"""Handles AlterUserScramCredentials, which stores SCRAM credentials as metadata (KIP-554).
 
-The client sends the salted password; what is stored are two keys derived from it (RFC 5802), from
-which nobody can log in. A user is changed by one entry of a request, and fails alone.
+The client sends the salted password. The controller stores only two keys derived from it (RFC
+5802), which are not sufficient to authenticate. A request may contain one change per user, and
+errors are reported per user.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
 
 FEATURE_3_5_IV2: Final = 11
-"""The metadata.version that first has these records."""
+"""The first metadata.version that supports SCRAM credential records."""
 
 
 def alter_user_scram_credentials(
@@ -39,7 +40,10 @@ def alter_user_scram_credentials(
     request: AlterUserScramCredentialsRequest,
     context: ControllerRequestContext,
 ) -> Decision[AlterUserScramCredentialsResponse]:
-    """Delete and set credentials. KafkaError 35 where the metadata.version lacks them."""
+    """Delete and set SCRAM credentials.
+
+    Raises `UNSUPPORTED_VERSION` if the metadata.version does not support SCRAM.
+    """
     if state.metadata_version < FEATURE_3_5_IV2:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION, "The current metadata version does not support SCRAM"
@@ -69,7 +73,11 @@ def alter_user_scram_credentials(
 def _record(
     state: ControllerState, change: ScramCredentialDeletion | ScramCredentialUpsertion
 ) -> MetadataRecord:
-    """Raises KafkaError: 93 unacceptable, 33 unknown mechanism, 91 nothing there to delete."""
+    """Return the metadata record for one deletion or upsertion of a credential.
+
+    Raises `UNACCEPTABLE_CREDENTIAL`, `UNSUPPORTED_SASL_MECHANISM`, or `RESOURCE_NOT_FOUND` if the
+    credential to delete does not exist.
+    """
     if not change.name:
         raise _unacceptable("Username must not be empty")
     if change.mechanism not in SCRAM_BY_NUMBER:
@@ -99,7 +107,10 @@ def _credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
 def credential_record(
     name: str, mechanism: int, salt: bytes, salted_password: bytes, iterations: int
 ) -> UserScramCredentialRecord:
-    """What is kept of a password; `mechanism` is a key of `SCRAM_BY_NUMBER`."""
+    """Build the record that stores the keys derived from a salted password.
+
+    `mechanism` is a key of `SCRAM_BY_NUMBER`.
+    """
     scram = SCRAM_BY_NUMBER[mechanism]
     return UserScramCredentialRecord(
         name=name,

@@ -1,1 +1,1 @@
-"""The commands about nodes: registration, heartbeats and sessions, log directories, leaving."""
+"""Controller commands for node registration, heartbeats, log directories and unregistration."""

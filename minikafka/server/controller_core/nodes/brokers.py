@@ -1,17 +1,18 @@
-"""Registration and heartbeats of brokers (62, 63), and the states they go through.
+"""Handles BrokerRegistration and BrokerHeartbeat, and the broker states that result from them.
 
-A registration is for one process (incarnation) and gives it a broker epoch, the offset of its
-record. It starts fenced; a heartbeat that does not ask to stay fenced unfences it once it has
-applied the metadata up to its own registration. A heartbeat that asks to shut down moves its
-leaderships away, takes it out of every ISR, and is told to shut down when all other brokers have
-applied that. (A controller that became active meanwhile does not know the offset they must have
-applied, and does not wait.) Its session ends then, so that its successor can register at once,
-unlike in Kafka.
+A registration belongs to one broker process (an incarnation). The offset of the registration record
+is the broker epoch. A new broker is fenced. A heartbeat unfences the broker once it has applied the
+metadata up to its own registration, unless the heartbeat asks to stay fenced.
+
+When a heartbeat requests a shutdown, the controller moves the broker's leaderships away and removes
+the broker from every ISR. The broker may shut down once all other brokers have applied those
+changes. A controller that became active in the meantime does not know their offset and does not
+wait. Unlike in Kafka, the session then ends, so a restarted broker can register immediately.
 
     fenced                -> unfenced             wants to be unfenced, and has caught up
     unfenced              -> fenced               wants to be fenced, or its session has expired
     unfenced              -> controlled shutdown  wants to shut down, and leads partitions
-    controlled shutdown   -> shut down (fenced)   leads nothing, and all others have applied it
+    controlled shutdown   -> shut down (fenced)   leads nothing, and the others have caught up
     fenced, unfenced      -> shut down (fenced)   wants to shut down, and leads nothing
 """
 
@@ -59,11 +60,14 @@ UNFENCE = -1
 def register_broker(
     state: ControllerState, request: BrokerRegistrationRequest, context: ControllerRequestContext
 ) -> Decision[BrokerRegistrationResponse]:
-    """A new process of a broker, fenced for now; the offset of its record will be its epoch.
+    """Register a broker process. A new process starts fenced, with its record's offset as epoch.
 
-    KafkaError: INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION while another process with
-    this id is alive, BROKER_ID_NOT_REGISTERED for one that comes from ZooKeeper,
-    INVALID_REGISTRATION, UNSUPPORTED_VERSION for a feature whose level it cannot be at.
+    Raises:
+        INCONSISTENT_CLUSTER_ID: The broker belongs to another cluster.
+        DUPLICATE_BROKER_REGISTRATION: Another process with the same broker id is alive.
+        BROKER_ID_NOT_REGISTERED: The broker is migrating from ZooKeeper.
+        INVALID_REGISTRATION: The log directories or features in the request are invalid.
+        UNSUPPORTED_VERSION: The broker does not support a finalized feature level.
     """
     if request.cluster_id != state.cluster_id:
         raise KafkaError(
@@ -89,7 +93,8 @@ def register_broker(
     _check_features(state, request)
     records: list[MetadataRecord] = []
     if is_new:
-        # Also of a broker that was unregistered: it may still be eligible somewhere.
+        # This also applies to a broker that was unregistered, because it may still be an eligible
+        # leader replica of some partition.
         is_clean = existing is not None and request.previous_broker_epoch == existing.epoch
         unclean = state.elr_enabled and not is_clean
         records += handle_broker_offline(state, request.broker_id, unclean=unclean)
@@ -133,7 +138,10 @@ def _check_features(state: ControllerState, request: BrokerRegistrationRequest) 
 
 
 def _check_level(name: str, level: int, lowest: int, highest: int) -> None:
-    """A feature that nobody has finalised is at level 0."""
+    """Raise `UNSUPPORTED_VERSION` if the finalized `level` is outside the broker's range.
+
+    A feature that has not been finalized is at level 0.
+    """
     if not lowest <= level <= highest:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,
@@ -146,7 +154,11 @@ def _check_level(name: str, level: int, lowest: int, highest: int) -> None:
 def _registration(
     request: BrokerRegistrationRequest, epoch: int, amended: BrokerImage | None
 ) -> RegisterBrokerRecord:
-    """`amended` is the registration of the same process, which keeps its standing."""
+    """Build the registration record for a broker.
+
+    `amended` is an earlier registration of the same process, whose fenced and controlled shutdown
+    flags are kept.
+    """
     return RegisterBrokerRecord(
         broker_id=request.broker_id,
         incarnation_id=request.incarnation_id,
@@ -176,7 +188,10 @@ def _registration(
 
 
 def check_broker_epoch(state: ControllerState, broker_id: int, broker_epoch: int) -> BrokerImage:
-    """The registration of this broker; KafkaError if the request is of another process of it."""
+    """Return the broker's current registration.
+
+    Raises `STALE_BROKER_EPOCH` if the broker is not registered with `broker_epoch`.
+    """
     broker = state.image.brokers.get(broker_id)
     if broker is None:
         raise KafkaError(
@@ -193,7 +208,10 @@ def check_broker_epoch(state: ControllerState, broker_id: int, broker_epoch: int
 def broker_heartbeat(
     state: ControllerState, request: BrokerHeartbeatRequest, context: ControllerRequestContext
 ) -> Decision[BrokerHeartbeatResponse]:
-    """What a broker wants, and what it gets. KafkaError STALE_BROKER_EPOCH for a former process."""
+    """Renew a broker's session, and fence, unfence or shut down the broker as it requests.
+
+    Raises `STALE_BROKER_EPOCH` if the heartbeat comes from an earlier process of the broker.
+    """
     broker = check_broker_epoch(state, request.broker_id, request.broker_epoch)
     decision = _next_state(state, broker, request)
     sessions = state.sessions
@@ -213,7 +231,7 @@ def _next_state(
     )
     records = _directories_failed(state, broker, request)
     if records:
-        # Its state is decided by its next heartbeat, when these have been replayed.
+        # The next heartbeat decides the broker's state, after these records have been replayed.
         return Decision(records, response, atomic=False)
     if request.want_shut_down:
         records, response.should_shut_down = _shut_down(state, broker, request)
@@ -234,7 +252,7 @@ def _next_state(
 def _shut_down(
     state: ControllerState, broker: BrokerImage, request: BrokerHeartbeatRequest
 ) -> tuple[list[MetadataRecord], bool]:
-    """The records of a controlled shutdown, and whether the broker may shut down now."""
+    """Return the records for a controlled shutdown, and whether the broker may shut down now."""
     if broker.fenced:
         return [], True
     leads = _leads(state, broker)
@@ -248,13 +266,17 @@ def _shut_down(
 
 
 def fence(state: ControllerState, broker: BrokerImage) -> list[MetadataRecord]:
-    """A fenced broker leads nothing, is in no ISR, and is not in the metadata of clients."""
+    """Return the records that fence a broker, move its leaderships and remove it from the ISRs.
+
+    Clients do not see a fenced broker in Metadata responses.
+    """
     return [*handle_broker_offline(state, broker.broker_id), _change(broker, fenced=FENCE)]
 
 
 def fence_dead_broker(state: ControllerState, broker_id: int, broker_epoch: int) -> Decision[None]:
-    """Fence a broker whose process has ended, so that its successor need not wait for its session;
-    nothing if it has been restarted since.
+    """Fence a broker whose process has exited, without waiting for its session to expire.
+
+    The decision is empty if the broker has restarted since then or is already fenced.
     """
     state.sessions.end(broker_id, broker_epoch)
     broker = state.image.brokers.get(broker_id)
@@ -268,7 +290,7 @@ def _leads(state: ControllerState, broker: BrokerImage) -> bool:
 
 
 def _others_are_behind(state: ControllerState, broker: BrokerImage) -> bool:
-    """Whether others have yet to apply who leads now what a stopping broker has led."""
+    """Return whether other brokers have yet to apply the leader changes for a stopping broker."""
     if not broker.in_controlled_shutdown:
         return False
     since = state.sessions.shutdown_offset(broker.broker_id)
@@ -282,7 +304,7 @@ def _others_are_behind(state: ControllerState, broker: BrokerImage) -> bool:
 def _directories_failed(
     state: ControllerState, broker: BrokerImage, request: BrokerHeartbeatRequest
 ) -> list[MetadataRecord]:
-    """The broker goes on without the log directories that it reports as failed (KIP-858)."""
+    """Return the records that remove the failed log directories a broker reports (KIP-858)."""
     failed = [found for found in request.offline_log_dirs if found in broker.log_dirs]
     if not failed or not state.directories_known:
         return []
@@ -294,7 +316,10 @@ def _directories_failed(
 def _cordoned(
     state: ControllerState, broker: BrokerImage, request: BrokerHeartbeatRequest
 ) -> list[MetadataRecord]:
-    """Directories that take no new replicas, when the broker names others than before."""
+    """Return a record that updates the broker's cordoned log directories, if they have changed.
+
+    A cordoned directory accepts no new replicas.
+    """
     cordoned = request.cordoned_log_dirs
     if cordoned is None or cordoned == broker.cordoned_log_dirs:
         return []

@@ -1,4 +1,4 @@
-"""ControllerRegistration (70): what a controller listens on and supports (KIP-919)."""
+"""Handles ControllerRegistration, which records a controller's listeners and features (KIP-919)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def register_controller(
     request: ControllerRegistrationRequest,
     context: ControllerRequestContext,
 ) -> Decision[ControllerRegistrationResponse]:
-    """A new process of a controller replaces what was registered of the one before."""
+    """Register a controller process, replacing any earlier registration with the same id."""
     if state.metadata_version < FEATURE_3_7_IV0:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,

@@ -1,8 +1,9 @@
-"""AssignReplicasToDirs (73): a broker reports in which log directories its replicas are (KIP-858).
+"""Handles AssignReplicasToDirs, in which a broker reports its replicas' directories (KIP-858).
 
-Brokers with one directory need not, for the controller knows it. Others do when they choose a
-directory themselves, move replicas between directories, or have had a disk replaced. A replica in
-the directory LOST has nothing left: it is neither in sync nor eligible as a leader.
+A broker with a single log directory does not need to send this request. Other brokers send it when
+they choose a directory, move replicas between directories, or have had a disk replaced. A replica
+assigned to the special directory LOST has lost its data, so it is neither in sync nor eligible to
+lead.
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ if TYPE_CHECKING:
 def assign_replicas_to_dirs(
     state: ControllerState, request: AssignReplicasToDirsRequest, context: ControllerRequestContext
 ) -> Decision[AssignReplicasToDirsResponse]:
-    """Record the directories; each partition fails by itself.
+    """Record the log directory of each replica. Errors are reported per partition.
 
-    KafkaError STALE_BROKER_EPOCH, UNSUPPORTED_VERSION before metadata knows of directories.
+    Raises `STALE_BROKER_EPOCH`, or `UNSUPPORTED_VERSION` if the metadata.version does not support
+    directory assignment.
     """
     if not state.directories_known:
         raise KafkaError(
@@ -76,7 +78,10 @@ def assign_replicas_to_dirs(
 def _assigned(
     state: ControllerState, broker: BrokerImage, topic_id: UUID, index: int, directory: UUID
 ) -> PartitionChangeRecord | None:
-    """The change of this partition; a replica in a directory that has failed leaves the ISR."""
+    """Return the record that assigns one replica to `directory`, or None if nothing changes.
+
+    A replica that is assigned to a failed directory leaves the ISR.
+    """
     topic = state.image.topics_by_id.get(topic_id)
     if topic is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)

@@ -1,10 +1,11 @@
-"""Which brokers are alive: known to the active controller alone, not part of the metadata.
+"""Tracks which brokers are alive. Only the active controller has this state, in memory.
 
-A broker's heartbeats keep its session. A new active controller gives every unfenced broker a full
-session from the moment it takes over. The session of the broker in the controller's own process
-never expires, however late its heartbeat comes, and never keeps another process from registering:
-both live and die together. A registration alone begins no session: until its first heartbeat
-another process may register with the same id.
+Heartbeats renew a broker's session. A controller that becomes active starts a full session for
+every unfenced broker. A registration does not start a session, so another process can register with
+the same id until the first heartbeat arrives.
+
+The broker in the controller's own process lives exactly as long as the controller. Its session
+therefore never expires, and never prevents another process from registering.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ class _Session:
 
 
 class BrokerSessions:
-    """Last contact of each broker, in the loop's milliseconds; `own_id` is the broker in here."""
+    """Records when each broker last sent a heartbeat, in milliseconds of event loop time.
+
+    `own_id` is the id of the broker that runs in the controller's process.
+    """
 
     __slots__ = ("_own_id", "_sessions", "_timeout_ms")
 
@@ -38,7 +42,7 @@ class BrokerSessions:
         self._sessions: dict[int, _Session] = {}
 
     def begin(self, brokers: Iterable[BrokerImage], now_ms: int) -> None:
-        """This controller has become active."""
+        """Start a session for every unfenced broker when this controller becomes active."""
         self._sessions = {
             broker.broker_id: _Session(broker.epoch, now_ms)
             for broker in brokers
@@ -48,7 +52,10 @@ class BrokerSessions:
     def touch(
         self, broker_id: int, broker_epoch: int, now_ms: int, metadata_offset: int = -1
     ) -> None:
-        """A heartbeat came; `metadata_offset` is how far the broker has applied the metadata."""
+        """Renew a broker's session after a heartbeat.
+
+        `metadata_offset` is the last metadata offset that the broker has applied.
+        """
         session = self._sessions.get(broker_id)
         if session is None or session.broker_epoch != broker_epoch:
             session = self._sessions[broker_id] = _Session(broker_epoch, now_ms)
@@ -57,16 +64,20 @@ class BrokerSessions:
         session.metadata_offset = max(session.metadata_offset, metadata_offset)
 
     def set_shutdown_offset(self, broker_id: int, offset: int) -> None:
-        """The record at `offset` has moved the broker's leaderships away; the first one counts."""
+        """Remember the offset of the record that moved a stopping broker's leaderships away.
+
+        Only the first call in a session has an effect.
+        """
         session = self._sessions[broker_id]
         if session.shutdown_offset < 0:
             session.shutdown_offset = offset
 
     def has_session(self, broker_id: int, broker_epoch: int, now_ms: int) -> bool:
-        """Whether this process of the broker has sent this controller a heartbeat and may be alive.
+        """Return whether this broker process has sent a heartbeat within the session timeout.
 
-        Brokers that a new controller knows from the log alone do not count: after all nodes were
-        restarted, every broker would wait for the session of its own former process.
+        Brokers that a new controller knows only from the log do not count. Otherwise, after a
+        restart of all nodes, every broker would have to wait for the session of its previous
+        process.
         """
         session = self._sessions.get(broker_id)
         return (
@@ -78,32 +89,33 @@ class BrokerSessions:
         )
 
     def metadata_offset(self, broker_id: int) -> int:
-        """The highest offset that the broker has said it applied; -1 before it has."""
+        """Return the highest metadata offset that the broker has reported, or -1 if none."""
         session = self._sessions.get(broker_id)
         return -1 if session is None else session.metadata_offset
 
     def shutdown_offset(self, broker_id: int) -> int:
-        """What others must have applied before the broker may shut down; -1 if a former controller
-        knew it.
+        """Return the offset that the other brokers must apply before this broker may shut down.
+
+        Return -1 if the offset is unknown because the shutdown began under a previous controller.
         """
         session = self._sessions.get(broker_id)
         return -1 if session is None else session.shutdown_offset
 
     def end(self, broker_id: int, broker_epoch: int) -> None:
-        """This process of the broker has ended: another may register at once."""
+        """Remove the session of a stopped broker, so a new process can register immediately."""
         session = self._sessions.get(broker_id)
         if session is not None and session.broker_epoch == broker_epoch:
             del self._sessions[broker_id]
 
     def expired(self, brokers: Iterable[BrokerImage], now_ms: int) -> BrokerImage | None:
-        """The first unfenced broker whose session has expired, if there is one."""
+        """Return the first unfenced broker whose session has expired, or None."""
         for broker in brokers:
             if not broker.fenced and self._expiry_ms(broker) <= now_ms:
                 return broker
         return None
 
     def next_expiry_ms(self, brokers: Iterable[BrokerImage]) -> float:
-        """When the next session expires without another heartbeat."""
+        """Return the time at which the next session expires if no further heartbeat arrives."""
         return min(
             (self._expiry_ms(broker) for broker in brokers if not broker.fenced), default=inf
         )

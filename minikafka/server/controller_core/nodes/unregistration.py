@@ -1,7 +1,7 @@
-"""UnregisterBroker (64): a broker is gone for good (KIP-631).
+"""Handles UnregisterBroker, which permanently removes a broker from the cluster (KIP-631).
 
-It leaves every ISR and its registration is forgotten. Should its process still run, its heartbeats
-are refused; only a new process registers again.
+The broker leaves every ISR and its registration is deleted. If the broker is still running, its
+heartbeats are rejected, and it must be restarted to register again.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def unregister_broker(
     state: ControllerState, request: UnregisterBrokerRequest, context: ControllerRequestContext
 ) -> Decision[UnregisterBrokerResponse]:
-    """Forget the broker. KafkaError BROKER_ID_NOT_REGISTERED."""
+    """Delete a broker's registration. Raises `BROKER_ID_NOT_REGISTERED` if there is none."""
     broker = state.image.brokers.get(request.broker_id)
     if broker is None:
         raise KafkaError(

@@ -1,1 +1,1 @@
-"""The replicas of partitions: where they are, which are in sync, which one leads."""
+"""The controller's rules for replica placement, ISR changes, leader elections and reassignments."""

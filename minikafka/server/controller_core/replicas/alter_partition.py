@@ -1,8 +1,9 @@
-"""AlterPartition (56): a leader proposes a new ISR (KIP-497).
+"""Handles AlterPartition, in which a partition leader proposes a new ISR (KIP-497).
 
-The request names the leader epoch and partition epoch that it is based on, so that an outdated one
-is refused, and the broker epochs of the replicas, so that a replica that has been restarted since
-does not join (KIP-903). A reassignment is completed by the ISR that has its new replicas.
+The request carries the leader epoch and partition epoch that it is based on, so the controller can
+reject outdated proposals. It also carries the replicas' broker epochs, so a replica that has
+restarted since then cannot join the ISR (KIP-903). A reassignment completes when its new replicas
+join the ISR.
 """
 
 from __future__ import annotations
@@ -41,21 +42,22 @@ if TYPE_CHECKING:
     from minikafka.server.settings.topic import TopicSettings
 
 ANY_EPOCH = -1
-"""The broker epoch of a replica whose fetches do not tell it."""
+"""The placeholder for a replica whose fetch requests do not include a broker epoch."""
 
 
 def alter_partition(
     state: ControllerState, request: AlterPartitionRequest, context: ControllerRequestContext
 ) -> Decision[AlterPartitionResponse]:
-    """Take over the valid proposals; each partition fails by itself.
+    """Apply the valid ISR proposals. Errors are reported per partition.
 
-    KafkaError STALE_BROKER_EPOCH when the leader has been restarted since.
+    Raises `STALE_BROKER_EPOCH` if the leader has restarted since it sent the request.
     """
-    if not request.topics:  # As in Kafka, the epoch does not matter then.
+    if not request.topics:  # As in Kafka, an empty request skips the epoch check.
         return Decision([], AlterPartitionResponse())
     check_broker_epoch(state, request.broker_id, request.broker_epoch)
     changes: dict[tuple[UUID, int], MetadataRecord] = {}
-    defaults = state.topic_defaults()  # asked for once: a request may name thousands of partitions
+    # Resolve the defaults only once, because a request may name thousands of partitions.
+    defaults = state.topic_defaults()
     topics = []
     for asked in request.topics:
         results = []
@@ -84,7 +86,10 @@ def _altered(
     proposal: AlterPartitionRequestPartitionData,
     defaults: TopicSettings,
 ) -> tuple[PartitionImage, PartitionChangeRecord | None]:
-    """The partition as it is, and what changes in it. KafkaError when the proposal is not valid."""
+    """Return the partition's current state and the record that applies the proposal, if any.
+
+    Raises `KafkaError` if the proposal is invalid.
+    """
     topic = state.image.topics_by_id.get(topic_id)
     if topic is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
@@ -107,7 +112,7 @@ def _check_epochs(
         proposal.leader_epoch > partition.leader_epoch
         or proposal.partition_epoch > partition.partition_epoch
     ):
-        # The leader has seen more than this controller: another one must be active by now.
+        # The leader has newer metadata than this controller, so another controller must be active.
         raise KafkaError(ErrorCode.NOT_CONTROLLER)
     if proposal.leader_epoch < partition.leader_epoch:
         raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
@@ -118,7 +123,10 @@ def _check_epochs(
 
 
 def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_state: int) -> None:
-    """The leader and some of its replicas, once each; alone while it recovers (KIP-704)."""
+    """Raise `INVALID_REQUEST` unless the ISR consists of distinct replicas and includes the leader.
+
+    A recovering leader must be the only member of its ISR (KIP-704).
+    """
     if leader not in isr or len(set(isr)) < len(isr) or not set(isr) <= set(partition.replicas):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if recovery_state == RECOVERED:
@@ -128,7 +136,7 @@ def _check_isr(partition: PartitionImage, leader: int, isr: list[int], recovery_
 
 
 def _is_eligible(state: ControllerState, member: BrokerState) -> bool:
-    """Whether this process of the broker is up, and not shutting down."""
+    """Return whether the broker is active and has not restarted since the leader last saw it."""
     broker = state.image.brokers.get(member.broker_id)
     return (
         broker is not None and broker.is_active and member.broker_epoch in (ANY_EPOCH, broker.epoch)
@@ -160,8 +168,8 @@ def _result(
 ) -> AlterPartitionResponsePartitionData:
     if record is not None:
         if record.leader not in (LEADER_UNCHANGED, asked_by):
-            # The change completes a reassignment that moves the leader: the old one learns the new
-            # state from the metadata.
+            # The change completes a reassignment that moves the leadership. The old leader learns
+            # the new state from the metadata log.
             return _refusal(index, ErrorCode.NEW_LEADER_ELECTED)
         partition = merge_partition_change(partition, record)
     return AlterPartitionResponsePartitionData(

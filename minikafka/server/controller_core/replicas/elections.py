@@ -1,12 +1,12 @@
-"""ElectLeaders (43): elect the preferred replica, or any by an unclean election (KIP-460).
+"""Handles ElectLeaders, which runs preferred or unclean leader elections (KIP-460).
 
-A partition that needs no election is answered ELECTION_NOT_NEEDED; it is left out when the request
-is for all partitions.
+A partition that needs no election gets `ELECTION_NOT_NEEDED`, or is omitted from the response if
+the request is for all partitions.
 
-Where nobody may lead, because every replica of a broker that is up lies in a log directory that is
-not there, an unclean election gives up what it held: the first of them begins anew, in another
-directory. Only who asks for it gets that, never the setting `unclean.leader.election.enable`: the
-disk may be back at the next start.
+If every replica on an active broker is in a missing log directory, an unclean election abandons the
+partition's data. The first of those replicas then starts with an empty log in another directory.
+This happens only on explicit request and never through `unclean.leader.election.enable`, because
+the disk may be back after the next restart.
 """
 
 from __future__ import annotations
@@ -43,7 +43,11 @@ if TYPE_CHECKING:
 
 
 class ElectionType(IntEnum):
-    """PREFERRED: the first replica, if it is in sync. UNCLEAN: any, where nobody leads."""
+    """The election types of the ElectLeaders API.
+
+    PREFERRED elects the first replica if it is in sync. UNCLEAN may elect any replica of a
+    leaderless partition.
+    """
 
     PREFERRED = 0
     UNCLEAN = 1
@@ -52,7 +56,10 @@ class ElectionType(IntEnum):
 def elect_leaders(
     state: ControllerState, request: ElectLeadersRequest, context: ControllerRequestContext
 ) -> Decision[ElectLeadersResponse]:
-    """Elections for the partitions asked for, or for all. KafkaError 42 for an unknown type."""
+    """Elect leaders for the requested partitions, or for all partitions if the list is null.
+
+    Raises `INVALID_REQUEST` for an unknown election type.
+    """
     asked = request.topic_partitions
     if asked is not None and not asked:
         return Decision([], ElectLeadersResponse())
@@ -79,7 +86,7 @@ _ELECTIONS = {
 
 
 class _Elections:
-    """The elections of one request; `records` are what they come to."""
+    """Runs the elections of one request and collects the resulting changes in `records`."""
 
     def __init__(self, state: ControllerState, kind: ElectionType) -> None:
         self.records: list[MetadataRecord] = []
@@ -104,7 +111,11 @@ class _Elections:
         return ReplicaElectionResult(topic=topic, partition_result=results)
 
     def _elect(self, name: str, index: int) -> PartitionChangeRecord:
-        """Raises KafkaError: 3, 84 when nothing is to be done, 80 or 83 when nobody may lead."""
+        """Return the record that elects a new leader for one partition.
+
+        Raises `UNKNOWN_TOPIC_OR_PARTITION` or `ELECTION_NOT_NEEDED`. If no replica can lead, raises
+        `PREFERRED_LEADER_NOT_AVAILABLE` or `ELIGIBLE_LEADERS_NOT_AVAILABLE`.
+        """
         topic = self._state.image.topics.get(name)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such topic as {name}")
@@ -143,7 +154,11 @@ class _Elections:
         return record
 
     def _replica_to_begin_anew(self, partition: PartitionImage) -> int | None:
-        """The first whose broker is up, if the log directories of all such replicas are gone."""
+        """Return the replica that must start with an empty log, or None if that is unnecessary.
+
+        This is the first replica on an active broker, if all such replicas are in offline
+        directories.
+        """
         state = self._state
         active = [replica for replica in partition.replicas if state.is_active(replica)]
         if not active or any(may_lead(state, partition, replica) for replica in active):

@@ -1,8 +1,8 @@
-"""What a change of `min.insync.replicas` does to eligible leader replicas (KIP-966).
+"""Keeps eligible leader replicas safe when `min.insync.replicas` changes (KIP-966).
 
-A replica is eligible because the ISR was smaller than the minimum of the time *when it left*. A
-change of the minimum makes that meaningless, so it also clears the eligible replicas of the topics
-that it applies to.
+A replica is eligible because the ISR was smaller than the minimum at the time when the replica left
+the ISR. Changing the minimum invalidates that reasoning, so it also clears the eligible replicas of
+the affected topics.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MIN_INSYNC_REPLICAS = "min.insync.replicas"
 def elr_records(
     state: ControllerState, resource: ConfigResource, changed: Mapping[str, str | None]
 ) -> list[ClearElrRecord]:
-    """The record that goes with these config changes of `resource`, if one must."""
+    """Return the `ClearElrRecord` that these config changes of `resource` require, if any."""
     if MIN_INSYNC_REPLICAS not in changed or not state.elr_enabled:
         return []
     kind, name = resource
@@ -37,7 +37,10 @@ def elr_records(
 def check_min_insync_replicas(
     state: ControllerState, resource: ConfigResource, changed: Mapping[str, str | None]
 ) -> None:
-    """Every broker must use the same minimum while eligible leader replicas depend on it."""
+    """Reject changes that would let brokers disagree on `min.insync.replicas`.
+
+    The check applies only while the eligible leader replicas feature is enabled.
+    """
     if MIN_INSYNC_REPLICAS not in changed or not state.elr_enabled:
         return
     kind, name = resource

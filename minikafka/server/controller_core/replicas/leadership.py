@@ -1,4 +1,4 @@
-"""The partitions of the whole cluster when a broker or a directory comes or fails."""
+"""Updates leaders and ISRs across the cluster when a broker starts or stops, or a disk fails."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def handle_broker_unfenced(state: ControllerState, broker_id: int) -> Iterator[MetadataRecord]:
-    """Elect leaders for partitions that have none, now that this broker is up."""
+    """Elect leaders for leaderless partitions after a broker has been unfenced."""
     for topic, index, partition, rules in _affected_partitions(
         state, lambda p: p.leader == NO_LEADER
     ):
@@ -45,8 +45,9 @@ def leader_elections(
     is_affected: Callable[[PartitionImage], bool],
     election: Election | None,
 ) -> Iterator[PartitionChangeRecord]:
-    """The elections among these partitions that change something; `election` None: by the rules of
-    each topic.
+    """Run an election for each affected partition, and yield the resulting changes.
+
+    If `election` is None, each topic's settings determine the election type.
     """
     for topic, index, partition, rules in _affected_partitions(state, is_affected):
 
@@ -68,10 +69,10 @@ def leader_elections(
 def handle_broker_offline(
     state: ControllerState, broker_id: int, *, unclean: bool = False
 ) -> Iterator[MetadataRecord]:
-    """Take the broker out of every ISR and elect others for what it led.
+    """Remove the broker from every ISR and elect new leaders for the partitions that it led.
 
-    `unclean` when it has come back after an unclean shutdown: it may have lost what it had not
-    flushed, so it leaves the eligible leader replicas, too.
+    Set `unclean` if the broker has returned after an unclean shutdown. It may have lost unflushed
+    records, so it is also removed from the eligible leader replicas.
     """
     return _handle_replicas_offline(
         state,
@@ -84,7 +85,7 @@ def handle_broker_offline(
 def handle_directories_offline(
     state: ControllerState, broker_id: int, directories: Collection[UUID]
 ) -> Iterator[MetadataRecord]:
-    """Take the broker out of the ISRs of the partitions in directories that have failed."""
+    """Remove the broker from the ISRs of the partitions in its failed log directories."""
     return _handle_replicas_offline(
         state,
         broker_id,
@@ -118,12 +119,11 @@ def _handle_replicas_offline(
 
 
 def may_lead(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
-    """Whether the broker of this replica is up and its directory online."""
+    """Return whether the replica's broker is active and its log directory is online."""
     return state.is_active(replica) and is_directory_online(state, partition, replica)
 
 
 def is_directory_online(state: ControllerState, partition: PartitionImage, replica: int) -> bool:
-    """Whether the log directory that holds this replica is online."""
     directory = partition.directory_of(replica)
     if directory is None:
         return True
@@ -133,7 +133,7 @@ def is_directory_online(state: ControllerState, partition: PartitionImage, repli
 def _affected_partitions(
     state: ControllerState, is_affected: Callable[[PartitionImage], bool]
 ) -> Iterator[tuple[TopicImage, int, PartitionImage, PartitionRules]]:
-    """The affected partitions with the rules of their topic, which are worked out once for each."""
+    """Yield each affected partition with its topic's rules, which are computed once per topic."""
     defaults = state.topic_defaults()
     for topic in state.image.topics.values():
         rules: PartitionRules | None = None

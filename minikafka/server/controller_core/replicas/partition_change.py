@@ -1,21 +1,21 @@
-"""One change of a partition: which replicas it has, which are in sync, who may lead, who does.
+"""Computes a change to a partition's replicas, ISR, eligible leader replicas and leader.
 
-All changes go through `change_partition` (Kafka's PartitionChangeBuilder): a broker is fenced,
-shuts down or comes back, an ISR is altered, a partition is reassigned, a leader is elected. It
-returns the PartitionChangeRecord from the present state to the target, or None when nothing
-differs.
+Every change goes through `change_partition`, the equivalent of Kafka's PartitionChangeBuilder. It
+is used when a broker is fenced, shuts down or returns, and for ISR changes, reassignments and
+elections.
 
-Eligible leader replicas (KIP-966): while the ISR is smaller than `min.insync.replicas`, nothing
-that was acknowledged with acks=all can be missing on a replica that left it, as long as that
-replica stopped cleanly. Those replicas are the ELR; with an empty ISR one of them may lead. An
-unclean shutdown removes a replica from the ELR, for it may have lost what was only in its page
-cache. When ISR and ELR are both empty, `last_known_elr` holds the last leader, which is elected
-again when it returns (an unclean election: the partition is then marked as recovering).
+Eligible leader replicas (ELR, KIP-966): while the ISR is smaller than `min.insync.replicas`, a
+replica that leaves the ISR still has every record acknowledged with acks=all. Such replicas form
+the ELR, and may lead when the ISR is empty. An unclean shutdown removes a replica from the ELR,
+because the replica may have lost records that were only in the page cache. When both the ISR and
+the ELR are empty, `last_known_elr` holds the last leader, which is re-elected when it returns. That
+election is unclean, so the partition is marked as recovering.
 
-With the feature off an ISR never becomes empty: the last member stays in it, leader or not.
+If the ELR feature is disabled, the ISR never becomes empty. Its last member stays in it even if
+that member cannot lead.
 
-A record that names a leader begins a new leader epoch: when the leader changes, and when a replica
-is removed, whose fetches are then refused. A change of the ISR alone keeps the epoch.
+A record that sets the leader starts a new leader epoch. This happens when the leader changes, and
+also when a replica is removed, so that its fetches are rejected. An ISR change keeps the epoch.
 """
 
 from __future__ import annotations
@@ -38,10 +38,11 @@ RECOVERING = 1
 
 
 class Election(Enum):
-    """What an election may come to when the present leader cannot simply stay.
+    """The strategy for choosing a partition's leader.
 
-    ONLINE: the first replica that is trusted. PREFERRED: the same, but the first of all replicas
-    takes over from a leader that could stay. UNCLEAN: as a last resort any replica that is up.
+    ONLINE keeps the current leader if possible, and otherwise elects the first in-sync or eligible
+    replica. PREFERRED is the same, except that the preferred replica takes precedence over the
+    current leader. UNCLEAN falls back to any replica that is online.
     """
 
     ONLINE = 0
@@ -50,11 +51,12 @@ class Election(Enum):
 
 
 class PartitionRules:
-    """The settings of one topic that decide over its partitions.
+    """The topic settings that control ISR changes and leader elections.
 
-    `elr` whether eligible leader replicas are finalised, `min_isr` the topic's effective
-    min.insync.replicas (never above its replication factor), `unclean` whether a replica that is
-    not in sync may lead as a last resort.
+    Attributes:
+        elr: Whether the eligible leader replicas feature is enabled.
+        min_isr: The topic's effective min.insync.replicas, capped at its replication factor.
+        unclean: Whether an out-of-sync replica may lead as a last resort.
     """
 
     __slots__ = ("elr", "min_isr", "unclean")
@@ -70,9 +72,10 @@ class PartitionRules:
 
 
 class PartitionTarget:
-    """The state that a partition shall have; begins with its present one.
+    """The desired state of a partition, initialized from its current state.
 
-    `directories` are those of `replicas`, in their order. Leader and eligible replicas follow.
+    `directories` has the same order as `replicas`. `change_partition` derives the leader and the
+    eligible leader replicas.
     """
 
     __slots__ = (
@@ -109,11 +112,14 @@ def change_partition(
     election: Election | None = None,
     unclean_shutdown: int | None = None,
 ) -> PartitionChangeRecord | None:
-    """The record that makes the partition so, with the leader that follows from it.
+    """Return the record that moves a partition to `target`, or None if nothing changes.
 
-    `may_lead` says whether a broker is up (or about to be), `election` is that of the rules if not
-    given, `unclean_shutdown` names a broker that came back without having stopped cleanly. A
-    reassignment that the ISR allows to be completed is completed.
+    The function elects a leader, and completes a reassignment if the target ISR allows it.
+
+    Args:
+        may_lead: Returns whether a broker is online or about to be.
+        election: The election strategy, which defaults to the strategy in `rules`.
+        unclean_shutdown: The id of a broker that has returned after an unclean shutdown.
     """
     _complete_reassignment(target)
     if rules.elr:
@@ -159,9 +165,11 @@ def _elect(
     rules: PartitionRules,
     election: Election,
 ) -> None:
-    """In sync, then eligible (only when nobody is in sync), then the last known leader, then any.
+    """Choose the partition's leader and store it in `target`.
 
-    Among those trusted alike the leader stays if it may, else the first in the preferred order.
+    The candidates are the ISR, or the ELR if the ISR is empty, then the last known leader, and in
+    an unclean election any replica. Among equal candidates, the current leader is kept if possible.
+    Otherwise the first in replica order wins.
     """
     partition = target.partition
     trusted = target.isr or (target.elr if rules.elr else [])
@@ -216,7 +224,7 @@ def _difference(
 
 
 def _last_known_elr(target: PartitionTarget, rules: PartitionRules) -> list[int]:
-    """The last leader from the moment that there is none until there is one again."""
+    """Return the new `last_known_elr`, which holds the last leader while the partition has none."""
     partition = target.partition
     if not rules.elr or target.leader == partition.leader:
         return partition.last_known_elr

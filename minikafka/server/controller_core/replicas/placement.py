@@ -1,12 +1,15 @@
-"""Where the replicas of new partitions go.
+"""Chooses the brokers for the replicas of new partitions.
 
-Aims, in this order: the replicas of a partition on different racks; the same number of leaders on
-each broker that is up; the same number of replicas on each broker; different followers for the same
-leader, so that the partitions of a failed broker are spread over many. Brokers and racks take turns
-from a random start, so that small topics do not all begin on the first broker.
+The goals, in order of priority, are:
 
-A fenced broker gets a replica only where no other is left on its rack, and never the first, which
-leads.
+1. Put the replicas of a partition on different racks.
+2. Give each active broker the same number of leaders.
+3. Give each broker the same number of replicas.
+4. Vary the followers of each leader, so that many brokers share the load of a failed broker.
+
+Brokers and racks are used round-robin from a random starting point, so that small topics do not all
+start on the first broker. A fenced broker gets a replica only if no other broker is left on its
+rack, and is never chosen as the leader.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ ItemT = TypeVar("ItemT")
 
 
 class _Candidate:
-    """A broker with what it has been given so far."""
+    """A broker and the number of leaders and replicas assigned to it so far."""
 
     __slots__ = ("broker_id", "is_active", "leaders", "rack", "replicas", "turn")
 
@@ -40,7 +43,7 @@ class _Candidate:
 
 
 class _ReplicaPlacer:
-    """Places the partitions of one request."""
+    """Assigns replicas for the new partitions of one topic."""
 
     __slots__ = ("_candidates", "_pair_counts", "_racks")
 
@@ -49,7 +52,8 @@ class _ReplicaPlacer:
         for broker in sorted(brokers, key=lambda b: b.broker_id):
             by_rack.setdefault(broker.rack or "", []).append(broker)
         self._racks = _rotated(sorted(by_rack), random)
-        # Turns go round the racks first: the first broker of each, then the second of each, …
+        # The order alternates between racks: the first broker of each rack, then the second, and so
+        # on.
         rows = [_rotated(by_rack[rack], random) for rack in self._racks]
         dealt = [row[k] for k in range(max(map(len, rows))) for row in rows if k < len(row)]
         self._candidates = [_Candidate(broker, turn) for turn, broker in enumerate(dealt)]
@@ -63,7 +67,7 @@ class _ReplicaPlacer:
         leader.leaders += 1
         chosen = [leader]
         at = self._racks.index(leader.rack)
-        while len(chosen) < replication_factor:  # ends: there are enough brokers
+        while len(chosen) < replication_factor:  # This terminates because there are enough brokers.
             at = (at + 1) % len(self._racks)
             follower = self._follower(self._racks[at], leader, chosen)
             if follower is not None:
@@ -75,7 +79,7 @@ class _ReplicaPlacer:
         return [candidate.broker_id for candidate in chosen]
 
     def is_balanced(self) -> bool:
-        """Whether all counts are level as at the start, so that the placements repeat from here."""
+        """Return whether all brokers are evenly loaded, after which the placements would repeat."""
         count, pairs = len(self._candidates), self._pair_counts
         return (
             len({(c.leaders, c.replicas) for c in self._candidates}) == 1
@@ -102,9 +106,9 @@ class _ReplicaPlacer:
 def place_replicas(
     brokers: Mapping[int, BrokerImage], partitions: int, replication_factor: int, random: Random
 ) -> list[list[int]]:
-    """Replica lists of `partitions` new partitions, the one that is to lead first in each.
+    """Return a replica list for each of `partitions` new partitions, with the leader first.
 
-    KafkaError INVALID_REPLICATION_FACTOR when there are not enough brokers, or none is up.
+    Raises `INVALID_REPLICATION_FACTOR` if there are too few brokers or no broker is active.
     """
     assert replication_factor > 0
     usable = [b for b in brokers.values() if not _is_cordoned(b) and not _is_stopping(b)]
@@ -130,19 +134,19 @@ def place_replicas(
 
 
 def _rotated(items: list[ItemT], random: Random) -> list[ItemT]:
-    # `random()` alone, which every version of Python draws alike.
+    # Use only `random()`, which returns the same sequence in every Python version.
     start = int(random.random() * len(items))
     return items[start:] + items[:start]
 
 
 def _is_cordoned(broker: BrokerImage) -> bool:
-    """Whether no directory of it takes new replicas (KIP-1066)."""
+    """Return whether all of the broker's log directories are closed to new replicas (KIP-1066)."""
     cordoned = broker.cordoned_log_dirs or ()
     return bool(cordoned) and set(broker.log_dirs) <= set(cordoned)
 
 
 def _is_stopping(broker: BrokerImage) -> bool:
-    """Whether it is in controlled shutdown: it gets no new replicas."""
+    """Return whether the broker is in controlled shutdown and so must not get new replicas."""
     return broker.in_controlled_shutdown and not broker.fenced
 
 

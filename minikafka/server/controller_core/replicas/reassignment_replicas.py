@@ -1,7 +1,8 @@
-"""The replicas of a partition before, during and after a reassignment (KIP-455).
+"""Computes a partition's replica lists before, during and after a reassignment (KIP-455).
 
-During it the partition has the target replicas, in their order, and then those to be removed. It is
-complete when all added replicas are in sync and an in-sync one remains.
+During a reassignment, the replica list contains the target replicas followed by the replicas to be
+removed. The reassignment is complete when all added replicas are in sync and at least one in-sync
+replica remains.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Plan(NamedTuple):
-    """All `replicas` during the reassignment, and which of them are added and removed."""
+    """The full replica list during a reassignment, and the replicas being added and removed."""
 
     replicas: list[int]
     adding: list[int]
@@ -23,10 +24,11 @@ class Plan(NamedTuple):
 
 
 def plan(partition: PartitionImage, target: Sequence[int]) -> Plan:
-    """The reassignment to these replicas, which may replace one that is not complete.
+    """Plan a reassignment to the `target` replicas, replacing any reassignment in progress.
 
-    Added are those that the partition did not have before the first one began. (Kafka compares with
-    the present replicas, so that a reassignment back to the old ones never completes.)
+    A replica counts as added if the partition did not have it before the first reassignment began.
+    Kafka compares with the current replicas instead, so there a reassignment back to the original
+    replicas never completes.
     """
     removing = sorted(set(partition.replicas).difference(target))
     return Plan(
@@ -39,9 +41,10 @@ def plan(partition: PartitionImage, target: Sequence[int]) -> Plan:
 def complete(
     replicas: Sequence[int], adding: Sequence[int], removing: Sequence[int], isr: Sequence[int]
 ) -> tuple[list[int], list[int]] | None:
-    """Replicas and ISR after the reassignment; None when there is none, or it is not complete.
+    """Return the final replicas and ISR if the reassignment can complete now, otherwise None.
 
-    One that removes more replicas than it adds waits for all that remain to be in sync.
+    A reassignment that removes more replicas than it adds waits until all remaining replicas are in
+    sync.
     """
     if not adding and not removing:
         return None
@@ -54,10 +57,10 @@ def complete(
 
 
 def original_replicas(partition: PartitionImage) -> list[int]:
-    """The replicas from before the reassignment."""
+    """Return the replicas that the partition had before its reassignment began."""
     return [r for r in partition.replicas if r not in partition.adding_replicas]
 
 
 def target_replication_factor(partition: PartitionImage) -> int:
-    """The replication factor, after the reassignment if there is one."""
+    """Return the replication factor that the partition has once any reassignment completes."""
     return len(set(partition.replicas).difference(partition.removing_replicas))

@@ -1,12 +1,11 @@
-"""AlterPartitionReassignments (45) and ListPartitionReassignments (46): which brokers hold a
-partition (KIP-455).
+"""Handles AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 
-A reassignment first adds the new replicas to the old ones, and drops those that are to go when the
-leader reports that the new ones are in sync (`alter_partition.py`). Where nothing is left to wait
-for (the same replicas in another order, or fewer) it is complete with the record that begins it.
+A reassignment first adds the new replicas. It removes the old replicas when the leader reports that
+the new replicas are in sync (`alter_partition.py`). If there is nothing to wait for, because the
+replicas are only reordered or reduced, the first record completes the reassignment.
 
-The active controller lists what is under way, so that whoever has just begun or cancelled a
-reassignment finds it so, whichever broker is asked.
+The active controller also answers the list request, so a client always sees a reassignment that it
+has just started or cancelled, regardless of the broker that it contacts.
 """
 
 from __future__ import annotations
@@ -61,7 +60,10 @@ def alter_partition_reassignments(
     request: AlterPartitionReassignmentsRequest,
     context: ControllerRequestContext,
 ) -> Decision[AlterPartitionReassignmentsResponse]:
-    """Begin, change or (replicas null) cancel reassignments; each partition fails by itself."""
+    """Start, change or cancel reassignments. Errors are reported per partition.
+
+    A null replica list cancels the partition's reassignment.
+    """
     may_resize = request.allow_replication_factor_change
     records: dict[tuple[str, int], MetadataRecord] = {}
     responses = []
@@ -95,7 +97,7 @@ def alter_partition_reassignments(
 def _reassign(
     state: ControllerState, name: str, asked: ReassignablePartition, *, may_resize: bool
 ) -> PartitionChangeRecord | None:
-    """The record that begins or cancels it, None when nothing changes."""
+    """Return the record that starts or cancels a reassignment, or None if nothing changes."""
     index = asked.partition_index
     topic = state.image.topics.get(name)
     if topic is None:
@@ -120,7 +122,11 @@ def _reassign(
 def _cancel(
     state: ControllerState, topic: TopicImage, index: int, partition: PartitionImage
 ) -> PartitionChangeRecord | None:
-    """Back to the replicas from before. KafkaError 85, 39 if records could be lost by it."""
+    """Return the record that restores the replicas that a partition had before its reassignment.
+
+    Raises `NO_REASSIGNMENT_IN_PROGRESS`, or `INVALID_REPLICA_ASSIGNMENT` if cancelling would need
+    an unclean election that the topic does not allow.
+    """
     if not partition.is_reassigning:
         raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
     target = PartitionTarget(partition)
@@ -139,7 +145,7 @@ def _cancel(
                 "require an unclean leader election."
             )
         if not rules.elr:
-            target.isr = target.replicas[:1]  # for then an ISR is never empty
+            target.isr = target.replicas[:1]  # Without ELR, an ISR must never be empty.
     return _change(state, topic, index, target, None)
 
 
@@ -150,7 +156,7 @@ def _change(
     target: PartitionTarget,
     election: Election | None,
 ) -> PartitionChangeRecord | None:
-    """The record to these replicas, with the leader that they lead to."""
+    """Return the record that applies the target replicas and elects a leader among them."""
     partition = target.partition
     if state.directories_known:
         target.directories = [
@@ -175,7 +181,7 @@ def list_partition_reassignments(
     request: ListPartitionReassignmentsRequest,
     context: ControllerRequestContext,
 ) -> Decision[ListPartitionReassignmentsResponse]:
-    """Those of the partitions asked for or (null) of all; no records."""
+    """List the reassignments in progress for the requested partitions, or for all partitions."""
     image = state.image
     if request.topics is None:
         asked: Iterable[tuple[str, Iterable[int]]] = (

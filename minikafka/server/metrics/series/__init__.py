@@ -1,5 +1,6 @@
-"""The series, by source. Names are those of Strimzi's JMX rules and of kafka_exporter.
+"""The exported metrics, grouped by source. Names follow Strimzi's JMX rules and kafka_exporter.
 
-What grows with the cluster is written by generators, which yield after each small step. The node
-runs on in between, so they walk copies of its collections.
+Metrics whose number grows with the cluster are written by generators that yield after each small
+step. The node keeps running between steps, so the generators iterate over copies of its
+collections.
 """

@@ -1,8 +1,9 @@
-"""Series from the metadata, which every node has and only one may export: dashboards sum.
+"""Metrics derived from the cluster metadata.
 
-A partition is told of by its leader. What has no leader (topics, the number of brokers, offline
-partitions) is left to the unfenced broker with the lowest id. The controllers' counts are the
-active one's, and 0 on the others.
+Every node has the metadata, but dashboards sum over nodes, so only one node may export each value.
+A partition's leader reports that partition. The unfenced broker with the lowest id reports topics,
+the broker count and offline partitions. The active controller reports the controller metrics, which
+are 0 on standby controllers.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class ClusterSeries:
-    """Follows the metadata, to count changes of ISRs and unclean elections."""
+    """Writes the cluster metrics, and counts ISR changes and unclean elections in the metadata."""
 
     def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
         self._quorum = quorum
@@ -50,7 +51,9 @@ class ClusterSeries:
             self._unclean_elections += self._quorum.is_leader
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Nothing of partitions while the node still replays what was before its start."""
+        """Write the cluster metrics. Partitions are omitted until the node's metadata has caught
+        up.
+        """
         image, node_id = self._quorum.image, self._settings.node_id
         unfenced = [each.broker_id for each in image.brokers.values() if not each.fenced]
         is_first = node_id == min(unfenced, default=None)

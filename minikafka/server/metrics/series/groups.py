@@ -1,7 +1,7 @@
-"""Series of the groups that this broker coordinates: members, committed offsets and lag.
+"""Metrics for the groups that this broker coordinates: members, committed offsets and lag.
 
-A group is told of whether it has members or not. Its lag in a partition is left out when the end
-is unknown, and then so are the sums of that topic: a part of a sum would look like progress.
+Empty groups are reported too. If a partition's end offset is unknown, its lag is omitted, and so is
+the total lag for its topic. A partial total would wrongly look like progress.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class GroupSeries:
-    """Walks the shards that are loaded."""
+    """Writes the metrics of the groups in all loaded coordinator shards."""
 
     def __init__(self, coordinators: CoordinatorRuntime[GroupCoordinatorShard]) -> None:
         self._coordinators = coordinators
@@ -34,7 +34,7 @@ class GroupSeries:
         return (each.shard.state for each in self._coordinators.contexts() if each.is_active)
 
     def _offsets(self) -> Iterator[tuple[str, str, Committed]]:
-        """(group, topic, offsets by partition), each as it is when it is reached."""
+        """Yield (group, topic, offsets by partition), reading each entry on demand."""
         for state in self._states():
             for group_id in list(state.offsets):
                 topics = state.offsets.get(group_id, {})
@@ -42,7 +42,7 @@ class GroupSeries:
                     yield group_id, topic, dict(topics.get(topic, ()))
 
     def write_members(self, out: Exposition) -> Iterator[None]:
-        """One sample for each group."""
+        """Write the number of members of each group."""
         members = out.gauge("kafka_consumergroup_members", "How many the group has.")
         for state in self._states():
             for group_id in [
@@ -55,13 +55,13 @@ class GroupSeries:
                 yield
 
     def find_consumed(self, consumed: dict[str, set[int]]) -> Iterator[None]:
-        """Add the partitions that have committed offsets, by topic."""
+        """Add every partition that has a committed offset to `consumed`, keyed by topic."""
         for _, topic, committed in self._offsets():
             consumed.setdefault(topic, set()).update(committed)
             yield
 
     def write_offsets(self, out: Exposition, ends: PartitionOffsets) -> Iterator[None]:
-        """Offsets and lag by partition, and by topic."""
+        """Write each group's committed offsets and lag, per partition and summed per topic."""
         current = out.gauge("kafka_consumergroup_current_offset", "The committed offset.")
         lag = out.gauge("kafka_consumergroup_lag", "From there to the high watermark.")
         current_sum = out.gauge("kafka_consumergroup_current_offset_sum", "Over the partitions.")
@@ -74,7 +74,7 @@ class GroupSeries:
             has_offset, is_whole, now_ms = False, True, loop_time_ms()
             for index, value in committed.items():
                 yield
-                if value.offset < 0:  # how some clients say that they have none
+                if value.offset < 0:  # Some clients commit a negative offset to mean "no offset".
                     continue
                 labels, has_offset = f'{of_topic},partition="{index}"', True
                 current.add(value.offset, labels)

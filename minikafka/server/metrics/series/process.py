@@ -1,4 +1,4 @@
-"""Series of the process: its state, CPU, memory, descriptors and connections."""
+"""Metrics for the process: its state, CPU time, memory, file descriptors and connections."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def write_process(
     out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
 ) -> None:
-    """What any thread can tell at any time. `started_s` is since 1970."""
+    """Write the process metrics. This is safe on any thread. `started_s` is a Unix timestamp."""
     out.gauge("minikafka_node_info", "Which node this is.").add(
         1, f'node_id="{settings.node_id}",version="{__version__}"'
     )
@@ -43,7 +43,10 @@ def write_process(
 
 
 def write_descriptors(out: Exposition) -> Iterator[None]:
-    """Left out if they cannot be listed, which itself takes one."""
+    """Write the number of open file descriptors.
+
+    The metric is omitted if they cannot be listed, which itself requires a free descriptor.
+    """
     count = 0
     try:
         for _ in open_descriptors():
@@ -55,7 +58,7 @@ def write_descriptors(out: Exposition) -> Iterator[None]:
 
 
 def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
-    """By listener. The event loop is the one network processor."""
+    """Write the connection count of each listener. The event loop is reported as processor 0."""
     family = out.gauge("kafka_server_socket_server_metrics_connection_count", "Open connections.")
     for server in servers:
         counts = Counter(dict.fromkeys(server.configured, 0))
@@ -67,13 +70,13 @@ def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator
 
 
 class LoopLoad:
-    """The share of time in which the event loop needs no CPU. Made and used in its thread."""
+    """Measures the idle fraction of the event loop. Create and use it on the loop's thread."""
 
     def __init__(self) -> None:
         self._cpu_s = RecentGrowth(thread_cpu_s(), real_time_s())
 
     def write(self, out: Exposition) -> None:
-        """Under the names of both of Kafka's thread pools."""
+        """Write the idle fraction under Kafka's names for the network and the handler threads."""
         idle = max(0.0, 1 - self._cpu_s.rate(thread_cpu_s(), real_time_s()))
         for name in (
             "kafka_network_socketserver_networkprocessoravgidle_percent",

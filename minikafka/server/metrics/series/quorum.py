@@ -1,4 +1,4 @@
-"""Series of this node's part in the metadata quorum, as a voter or an observer."""
+"""Metrics for this node's role in the metadata quorum, as a voter or an observer."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class QuorumSeries:
-    """Remembers what rates and the average need."""
+    """Writes the Raft metrics, and keeps the earlier values needed for rates and averages."""
 
     def __init__(self, quorum: RaftManager) -> None:
         self._quorum = quorum
@@ -25,7 +25,7 @@ class QuorumSeries:
         self._commit_wait_s = RecentGrowth(0, now_s)
 
     def write(self, out: Exposition) -> None:
-        """`raft-metrics` and `raft-channel-metrics` of Kafka."""
+        """Write the equivalents of Kafka's `raft-metrics` and `raft-channel-metrics`."""
         quorum, now_s = self._quorum, real_time_s()
         node, traffic = quorum.node, quorum.traffic
         rate = self._records.rate(quorum.log_end_offset, now_s)

@@ -1,4 +1,4 @@
-"""Series of this broker's replicas, and of the directories that hold them."""
+"""Metrics for this broker's replicas and log directories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
-    """The log of each replica, which fills this broker's disk; all else only where it leads."""
+    """Write log metrics for every local replica, and ISR metrics for the partitions led here."""
     size = out.gauge("kafka_log_log_size", "Bytes in the segments of this replica.")
     start = out.gauge("kafka_log_log_logstartoffset", "Of this replica.")
     end = out.gauge("kafka_log_log_logendoffset", "Of this replica.")
@@ -52,7 +52,7 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
         oldest.add(log.log_start_offset, labels)
         current.add(partition.high_watermark, labels)
         in_sync, minimum = len(partition.isr), partition.effective_min_isr
-        # As in Kafka, replicas that a reassignment adds are not missed while they catch up.
+        # As in Kafka, replicas that a reassignment is adding do not count as missing from the ISR.
         image = services.image.partition(partition.topic, partition.index)
         wanted = len(partition.replicas) - len(image.adding_replicas if image else ())
         replicas.add(wanted, labels)
@@ -79,11 +79,11 @@ def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str
 
 
 def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> None:
-    """The file systems of the log directories and of the metadata log."""
+    """Write the free and total disk space of each log directory and of the metadata directory."""
     free = out.gauge("minikafka_log_directory_free_bytes", "What the node may still write there.")
     size = out.gauge("minikafka_log_directory_size_bytes", "Of the file system that it is on.")
     paths = [*(settings.log_dirs if settings.is_broker else ())]
     for path in dict.fromkeys([*paths, settings.metadata_log_dir or settings.log_dirs[0]]):
-        with suppress(OSError):  # it is not made yet, or counts as offline
+        with suppress(OSError):  # The directory does not exist yet, or is offline.
             free.add(disk.free_space(path), label("directory", path))
             size.add(disk.total_space(path), label("directory", path))

@@ -1,7 +1,7 @@
-"""Series of how long Produce and Fetch take, from a sample of them.
+"""Latency metrics for Produce and Fetch, based on a sample of the requests.
 
-Timing a request costs microseconds. So only a few in a row are timed, through the
-dispatcher's interceptor, which is then taken out for a while: the others pay nothing (ADR 45).
+Timing a request costs a few microseconds. A dispatcher interceptor therefore times a short run of
+requests and then removes itself for a while, so all other requests have no overhead (ADR 45).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _PAUSE_S: Final = 0.5
 _SAMPLES_MAX: Final = 1024
 _SAMPLE_AGE_MAX_S: Final = 300.0
 _QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
-"""Spelled as the JMX exporter does."""
+"""The quantile labels, spelled as in the JMX exporter."""
 _PARTS: Final = (
     ("local", "In the handler."),
     ("remote", "Waiting for followers or for records."),
@@ -36,14 +36,14 @@ _PARTS: Final = (
 
 
 class _Sample(NamedTuple):
-    """When it ended, and the seconds of each of `_PARTS`."""
+    """A timed request: its end time, and the duration in seconds of each phase in `_PARTS`."""
 
     ended_s: float
     parts_s: tuple[float, float, float, float]
 
 
 class RequestTimes:
-    """Owns the recent samples, by Kafka's names for the kinds of requests."""
+    """Samples request latencies and keeps the recent samples under Kafka's request type names."""
 
     def __init__(self, dispatcher: Dispatcher) -> None:
         self._dispatcher = dispatcher
@@ -75,7 +75,7 @@ class RequestTimes:
         timed.handled_s = real_time_s()
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Quantiles in ms over the last five minutes at most; 0 without a request."""
+        """Write the latency quantiles of the last five minutes in ms, or 0 without samples."""
         oldest_s = real_time_s() - _SAMPLE_AGE_MAX_S
         for position, (part, meaning) in enumerate(_PARTS):
             family = out.gauge(f"kafka_network_requestmetrics_{part}timems", meaning)
@@ -96,7 +96,7 @@ def _kinds(key: ApiKey, request: Any) -> tuple[str, ...]:
 
 
 class _TimedExchange:
-    """Stands in for an `Exchange`, and adds a sample when it is answered."""
+    """Wraps an `Exchange` and records a latency sample when the response is sent."""
 
     def __init__(self, exchange: Exchange, samples: Sequence[deque[_Sample]]) -> None:
         self._exchange = exchange

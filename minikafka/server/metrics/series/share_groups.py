@@ -1,6 +1,7 @@
-"""Series of the share partitions whose state this broker keeps: the backlog of queues (KIP-1226).
+"""Lag metrics for the share partitions whose state this broker stores (KIP-1226).
 
-The share coordinator tells of them, so the partitions of one group may come from several nodes.
+The share coordinator reports these metrics, so one group's partitions may be reported by several
+nodes.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Iterator[None]:
-    """Add the partitions that have a state, by topic."""
+    """Add every partition that has share group state to `shared`, which is keyed by topic."""
     for key, topic, _ in _states(services):
         shared.setdefault(topic, set()).add(key.partition)
         yield
@@ -28,7 +29,10 @@ def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Iterat
 def write_backlog(
     out: Exposition, services: BrokerServices, starts: PartitionOffsets, ends: PartitionOffsets
 ) -> Iterator[None]:
-    """As DescribeShareGroupOffsets has it; nothing until a member has first fetched."""
+    """Write the start offset and lag of each share partition, as in DescribeShareGroupOffsets.
+
+    A partition is omitted until a member of the group has fetched from it.
+    """
     start_offset = out.gauge("kafka_sharegroup_start_offset", "All below it is finished.")
     lag = out.gauge("kafka_sharegroup_lag", "Offsets that are neither accepted nor archived.")
     for key, topic, state in _states(services):
@@ -41,12 +45,12 @@ def write_backlog(
         start, end = starts.get(topic, index), ends.get(topic, index)
         if start is not None and end is not None:
             finished = state.start_offset + max(0, state.delivery_complete_count)
-            # What retention has deleted waits for nobody.
+            # Records that retention has deleted do not count as lag.
             lag.add(end.lag(max(finished, start.offset)), labels)
 
 
 def _states(services: BrokerServices) -> Iterator[tuple[SharePartitionKey, str, ShareState]]:
-    """With the name of the topic, each as it is when it is reached."""
+    """Yield (key, topic name, state) for each share partition, reading each when it is reached."""
     for context in services.share_coordinators.contexts():
         states = context.shard.states if context.is_active else {}
         for key in list(states):

@@ -1,4 +1,4 @@
-"""Series of what is produced to and fetched from this broker, by topic and as a sum."""
+"""Metrics for this broker's produce and fetch traffic, per topic and in total."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ _COUNTERS: Final = (
     ("fetch_requests", "totalfetchrequests", "Once for each partition of a response."),
     ("failed_fetch_requests", "failedfetchrequests", "Those refused unexpectedly."),
 )
-"""(field of `TopicTraffic`, Kafka's name, meaning)"""
+"""Each entry holds a field of `TopicTraffic`, Kafka's name for the metric, and its help text."""
 
 
 class BrokerTraffic:
-    """Gives each replica the counters of its topic, which last as long as the topic."""
+    """Keeps one set of traffic counters per topic, shared by the topic's local replicas."""
 
     def __init__(self, replicas: ReplicaManager) -> None:
         self._topics: dict[tuple[str, UUID], TopicTraffic] = {}
         self._of_deleted = {field: 0 for field, _, _ in _COUNTERS}
-        """The sum over all topics never falls."""
+        """The final counts of deleted topics, which are kept so that the totals never decrease."""
         replicas.on_started.append(self._count)
         for partition in replicas:
             self._count(partition)
@@ -46,14 +46,14 @@ class BrokerTraffic:
         partition.traffic = self._topics.setdefault(key, TopicTraffic())
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow a committed change of the metadata."""
+        """Move the counts of newly deleted topics into the totals."""
         for name, topic in delta.deleted_topics.items():
             if (traffic := self._topics.pop((name, topic.topic_id), None)) is not None:
                 for field in self._of_deleted:
                     self._of_deleted[field] += getattr(traffic, field)
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Each series once more without `topic`, as Kafka has it."""
+        """Write each counter per topic and, as Kafka does, as a total without the `topic` label."""
         families = {
             field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", meaning)
             for field, name, meaning in _COUNTERS

@@ -1,5 +1,6 @@
-"""What a principal may do: Kafka's StandardAuthorizer over the ACLs of the metadata image.
+"""Authorizes requests against the ACLs in the metadata image, like Kafka's StandardAuthorizer.
 
-`rights` names what requests need, and `standard_authorizer` decides. Handlers and the controller's
-commands ask through the `caller` of their request. Nothing here does I/O.
+`rights` defines the permissions that requests need, and `standard_authorizer` evaluates the ACLs.
+Request handlers and controller commands check permissions through the request's `caller`. This
+package does no I/O.
 """

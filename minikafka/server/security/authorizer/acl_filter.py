@@ -1,4 +1,4 @@
-"""Which ACLs a filter of DescribeAcls or DeleteAcls stands for (Kafka's AclBindingFilter)."""
+"""Finds the ACLs that match a DescribeAcls or DeleteAcls filter (Kafka's AclBindingFilter)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ AclFilter: TypeAlias = "DescribeAclsRequest | DeleteAclsFilter"
 
 
 def matching_acls(acls: AclImage, wanted: AclFilter) -> list[AccessControlEntryRecord]:
-    """A null or `ANY` matches everything; `*` and `ALL` match only themselves."""
+    """Return the ACLs that match a filter.
+
+    In a filter, null and `ANY` match everything, while `*` and `ALL` match only themselves.
+    """
     return [
         acl
         for acl in _of_resource(acls, wanted)

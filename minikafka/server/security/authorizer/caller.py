@@ -1,4 +1,4 @@
-"""Who has sent a request, and the questions that its handler may ask about their rights."""
+"""Identifies the sender of a request, and lets request handlers check the sender's permissions."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ if TYPE_CHECKING:
 
 
 class Caller:
-    """A principal at an address; made for one request. Without an authorizer it may do everything.
+    """The principal and address that sent one request. Without an authorizer, all checks pass.
 
-    `name` is a resource's, and is left out for the cluster. On a controller that has not loaded
-    the ACLs yet, every question raises KafkaError 41, unless it is about a super user.
+    In each method, `name` is the resource name, which defaults to the cluster. On a controller that
+    has not loaded the ACLs yet, every check raises `NOT_CONTROLLER` unless the caller is a super
+    user.
     """
 
     __slots__ = ("_authorizer", "acl_generation", "host", "principal")
@@ -29,10 +30,13 @@ class Caller:
         self.host = host
         self._authorizer = authorizer
         self.acl_generation = None if authorizer is None else authorizer.image.acls.generation
-        """Differs from that of an earlier request if an ACL has changed between the two."""
+        """A token that changes whenever any ACL changes, or None if there is no authorizer."""
 
     def may(self, right: Right, name: str = CLUSTER_NAME) -> bool:
-        """Asks without a line in the log: for lists, and where another right would do as well."""
+        """Return whether the caller has a permission, without logging a denial.
+
+        Use this method to filter lists, or when another permission would also be sufficient.
+        """
         authorizer = self._authorizer
         if authorizer is None:
             return True
@@ -40,12 +44,12 @@ class Caller:
         return allowed & right.bit != 0
 
     def may_on_any(self, right: Right) -> bool:
-        """Whether there is a name, of a resource that need not exist, on which it has `right`."""
+        """Return whether the caller has the permission on at least one possible resource name."""
         authorizer = self._authorizer
         return authorizer is None or authorizer.allows_any(self.principal, self.host, right)
 
     def denial(self, right: Right, name: str = CLUSTER_NAME) -> KafkaError | None:
-        """None if it has the right; else the error to answer with, and the refusal is logged."""
+        """Return None if the caller has the permission. Otherwise log and return the error."""
         authorizer = self._authorizer
         if authorizer is None or right.bit & authorizer.operations(
             self.principal, self.host, right.resource_type, name
@@ -55,13 +59,16 @@ class Caller:
         return KafkaError(right.denial)
 
     def require(self, right: Right, name: str = CLUSTER_NAME) -> None:
-        """Raises the `denial`: KafkaError 29, 30, 31, 53 or 65."""
+        """Raise the resource type's authorization error if the caller lacks the permission."""
         error = self.denial(right, name)
         if error is not None:
             raise error
 
     def authorized_operations(self, resource_type: ResourceType, name: str = CLUSTER_NAME) -> int:
-        """What responses tell of a resource (KIP-430): bit n stands for the operation of code n."""
+        """Return the caller's allowed operations on a resource as a bit field (KIP-430).
+
+        Bit n is set if the operation with code n is allowed.
+        """
         reported, authorizer = REPORTED_OPERATIONS[resource_type], self._authorizer
         if authorizer is None:
             return reported
@@ -69,4 +76,4 @@ class Caller:
 
 
 THIS_NODE: Final = Caller(ANONYMOUS, "127.0.0.1", None)
-"""What a node asks of itself passes no listener, and needs no right."""
+"""The caller for a node's internal requests, which bypass the listeners and need no permissions."""

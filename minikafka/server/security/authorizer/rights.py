@@ -1,4 +1,4 @@
-"""The rights that requests need: an operation on a type of resource."""
+"""Defines the permissions that requests need. Each is an operation on a resource type."""
 
 from __future__ import annotations
 
@@ -20,7 +20,11 @@ _DENIALS: Final = {
 
 
 class Right(Enum):
-    """`bit` is the operation's in a set of operations, `denial` the error for who lacks it."""
+    """An ACL operation on a resource type.
+
+    `bit` is the operation's bit in a set of operations, and `denial` is the error code for a caller
+    that lacks the permission.
+    """
 
     READ_TOPIC = AclOperation.READ, ResourceType.TOPIC
     WRITE_TOPIC = AclOperation.WRITE, ResourceType.TOPIC
@@ -64,12 +68,12 @@ REPORTED_OPERATIONS: Final = {
     resource_type: sum(
         right.bit
         for right in Right
-        # Kafka honours DELETE on the cluster, but does not list it.
+        # Kafka honors DELETE on the cluster, but does not report it.
         if right.resource_type is resource_type and right is not Right.DELETE_IN_CLUSTER
     )
     for resource_type in _DENIALS
 }
-"""The bits that `authorized_operations` may have for each type of resource (KIP-430)."""
+"""The operation bits that `authorized_operations` can report for each resource type (KIP-430)."""
 
 DESCRIBE_CONFIGS: Final = (
     Right.DESCRIBE_TOPIC_CONFIGS,
@@ -84,9 +88,10 @@ ALTER_CONFIGS: Final = (
 
 
 def right_on_configs(rights: tuple[Right, Right, Right], kind: int, name: str) -> tuple[Right, str]:
-    """Which of `DESCRIBE_CONFIGS` or `ALTER_CONFIGS` a config resource needs, and on which name.
+    """Return the permission and the resource name to check for access to a config resource.
 
-    Brokers, their loggers and client metrics count as the cluster.
+    The first argument is `DESCRIBE_CONFIGS` or `ALTER_CONFIGS`. Broker, broker logger and client
+    metrics resources are authorized as the cluster.
     """
     of_topic, of_group, of_cluster = rights
     if kind == TOPIC_RESOURCE:

@@ -1,7 +1,8 @@
-"""The rules of Kafka's StandardAuthorizer (KIP-801).
+"""Evaluates ACLs with the rules of Kafka's StandardAuthorizer (KIP-801).
 
-A super user may do everything. For anybody else a matching DENY wins over any ALLOW, and without
-either the answer is no; `allow.everyone.if.no.acl.found` opens resources that have no ACL at all.
+Super users are allowed everything. For other principals, a matching DENY overrides any ALLOW, and
+access is denied if no ACL matches. `allow.everyone.if.no.acl.found` allows access to resources that
+have no ACLs at all.
 """
 
 from __future__ import annotations
@@ -38,27 +39,29 @@ _IMPLIED: Final[dict[int, int]] = {
     AclOperation.ALTER: 1 << AclOperation.DESCRIBE,
     AclOperation.ALTER_CONFIGS: 1 << AclOperation.DESCRIBE_CONFIGS,
 }
-"""What an ALLOW allows besides. A DENY implies nothing."""
+"""The extra operations that an ALLOW for each operation implies. A DENY implies nothing."""
 _ANY_NAME: Final = "hardcode"
-"""The name by which Kafka tries first whether a right holds anywhere."""
+"""The resource name that Kafka tries first when checking for a permission on any resource."""
 MAX_REMEMBERED: Final = 50_000
 _MAX_REMEMBERED_NAME: Final = 255
 
 
 class Audit(Protocol):
-    """Who is told of refusals."""
+    """The interface through which the authorizer reports denied requests."""
 
     def denied(self, principal: str, host: str, right: Right, name: str) -> None:
-        """A request was refused, as a whole or in a part, for want of `right` on `name`."""
+        """Report that all or part of a request was denied for lack of a permission on `name`."""
 
     def too_early(self, principal: str) -> None:
-        """Somebody who is no super user has asked before the ACLs were loaded."""
+        """Report that a principal other than a super user sent a request before the ACLs were
+        loaded.
+        """
 
 
 class StandardAuthorizer:
-    """Decides by the ACLs that `image` has at that moment.
+    """Authorizes operations against the current ACLs in `image`.
 
-    Decisions are remembered until an ACL changes (ADR 32). `is_loaded` says whether the image has
+    Results are cached until an ACL changes (ADR 32). `is_loaded` returns whether the image has
     caught up with the metadata log.
     """
 
@@ -91,8 +94,10 @@ class StandardAuthorizer:
     def operations(
         self, principal: KafkaPrincipal, host: str, resource_type: int, name: str
     ) -> int:
-        """What `principal` may do with a resource from the address `host`: bit n for the operation
-        of code n. Raises KafkaError 41, upon which nodes and tools ask again, until it is loaded.
+        """Return the operations that `principal` may perform on a resource from `host`.
+
+        Bit n of the result represents the operation with code n. Until the ACLs are loaded, this
+        raises `NOT_CONTROLLER`, which makes nodes and tools retry.
         """
         generation = self.image.acls.generation
         if generation is not self._generation:
@@ -108,7 +113,7 @@ class StandardAuthorizer:
         return allowed
 
     def allows_any(self, principal: KafkaPrincipal, host: str, right: Right) -> bool:
-        """Whether an ALLOW of `right` is not wholly covered by a DENY (KIP-679)."""
+        """Return whether some ALLOW grants the permission and no DENY fully covers it (KIP-679)."""
         if self.operations(principal, host, right.resource_type, _ANY_NAME) & right.bit:
             return True
         principals, hosts = (str(principal), WILDCARD_PRINCIPAL), _hosts(host)
@@ -160,15 +165,20 @@ def _bits(acl: AccessControlEntryRecord) -> int:
 
 
 def _covers(denying: AccessControlEntryRecord, allowing: AccessControlEntryRecord) -> bool:
-    """Whether an ACL that applies to the name in `allowing` applies to all that this stands for."""
+    """Return whether `denying` covers every resource that `allowing` matches.
+
+    `denying` must already be known to match the resource name in `allowing`.
+    """
     if denying.pattern_type == PatternType.LITERAL:
         return denying.resource_name == WILDCARD or allowing.pattern_type == PatternType.LITERAL
     return (allowing.pattern_type, allowing.resource_name) != (PatternType.LITERAL, WILDCARD)
 
 
 def _hosts(address: str) -> tuple[str, str]:
-    """The hosts in ACLs that stand for an address. It is compared as the text that Java makes of
-    it: IPv6 in all eight groups (`0:0:0:0:0:0:0:1`), and a mapped IPv4 address as itself.
+    """Return the ACL host values that match a client address: the wildcard and the address.
+
+    The address is formatted as in Java, with all eight IPv6 groups (`0:0:0:0:0:0:0:1`) and with
+    IPv4-mapped addresses as plain IPv4.
     """
     if ":" in address:
         parsed = IPv6Address(address.partition("%")[0])

@@ -1,7 +1,8 @@
-"""SASL: logins at a listener, and this node's own at the listeners of others.
+"""SASL authentication, both of clients at this node's listeners and of this node at other nodes.
 
-`authenticator` takes a connection from its first frame to its session; the mechanisms (`plain`,
-`scram`, `oauthbearer` with its validators) judge credentials. None of them does I/O or has a clock.
-`listener` chooses them by the settings and the JAAS entries (`jaas`), `node_login` logs in to other
-nodes, and `node` puts all together. It is loaded only where a listener asks for SASL.
+`authenticator` runs the SASL exchange for one connection. The mechanisms (`plain`, `scram`, and
+`oauthbearer` with its validators) verify credentials. None of these modules does I/O or reads a
+clock. `listener` selects mechanisms from the settings and JAAS entries (`jaas`), `node_login`
+authenticates to other nodes, and `node` ties the parts together. The package is imported only if a
+listener uses SASL.
 """

@@ -1,9 +1,9 @@
-"""From a connection's first frame to the end of its session (Kafka: SaslServerAuthenticator).
+"""The server-side SASL state machine of one connection (Kafka's SaslServerAuthenticator).
 
     [ApiVersions] → SaslHandshake → SaslAuthenticate … → session [→ SaslHandshake → … (KIP-368)]
 
-After version 0 of the handshake the messages of the mechanism are frames by themselves, without a
-header. A connection has one attempt: whatever is out of order or wrong ends it.
+After a version 0 handshake, SASL messages are sent as raw frames without a header. Each connection
+gets one attempt, and any invalid or out-of-order message closes it.
 """
 
 from __future__ import annotations
@@ -31,22 +31,22 @@ from minikafka.server.security.sasl.mechanism import Authenticated, LoginRefused
 
 _REAUTHENTICATION_INTERVAL_MS: Final = 1000
 _API_VERSIONS_MAX: Final = 4
-"""A client asks again only when it has tried a version that is not known here."""
+"""The ApiVersions limit before authentication. Clients retry only after an unsupported version."""
 _SMALL_BYTES: Final = 4096
-"""For a header, and for a body apart from its token: tagged fields take time to skip."""
+"""The size limit for a header, or a body without its token. Skipping tagged fields takes time."""
 _FLEXIBLE_AUTHENTICATE: Final = 2
 _HANDSHAKE_KEY: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)
 
 
 class Mechanism(NamedTuple):
-    """A mechanism as a listener offers it. `max_session_ms` is 0 where sessions do not end."""
+    """A SASL mechanism that a listener offers. `max_session_ms` is 0 if sessions never expire."""
 
     new_server: Callable[[], SaslServer]
     max_session_ms: int = 0
 
 
 class Reply(NamedTuple):
-    """What to answer, if anything. With a `refusal`, which says why, the connection then ends."""
+    """The frame to send, if any. If `refusal` gives a reason, the connection is then closed."""
 
     frame: bytes | None
     refusal: str | None = None
@@ -61,9 +61,10 @@ class _State(Enum):
 
 
 class SaslAuthenticator:
-    """The state of one connection. `principal` is None until its first login.
+    """The authentication state of one connection. `principal` is None until it authenticates.
 
-    `mechanisms` is asked at each handshake, for settings change. `now_ms` is the loop's time.
+    `mechanisms` is called at each handshake, because the settings can change. `now_ms` arguments
+    are event loop times.
     """
 
     def __init__(self, mechanisms: Callable[[], Mapping[str, Mechanism]]) -> None:
@@ -79,11 +80,17 @@ class SaslAuthenticator:
 
     @property
     def has_session(self) -> bool:
-        """Whether a login is complete and no other has begun; the session may have expired."""
+        """Whether the client has authenticated and is not re-authenticating.
+
+        Expiry is not checked.
+        """
         return self._state is _State.SESSION
 
     def admits(self, frame: memoryview, now_ms: int) -> bool:
-        """Whether this is a request within a session; any other frame is for `receive`."""
+        """Return whether `frame` is a normal request in a valid session.
+
+        Pass others to `receive`.
+        """
         return (
             self._state is _State.SESSION
             and now_ms < self.session_end_ms
@@ -91,9 +98,10 @@ class SaslAuthenticator:
         )
 
     def receive(self, frame: memoryview, now_ms: int, wall_ms: int) -> Reply | None:
-        """Take the next step. None: it is ApiVersions, to be answered as on any listener.
+        """Process one frame of the authentication exchange and return the reply.
 
-        Raises ProtocolError for what cannot be read.
+        Return None for an ApiVersions request, which the caller must answer normally. Raises
+        `ProtocolError` if the frame is malformed.
         """
         if self._state is _State.REFUSED:
             return Reply(None, f"it wants to log in again, and not by {self._mechanism}")
@@ -131,7 +139,7 @@ class SaslAuthenticator:
             reason = f"the mechanism {name[:20]!r} is not enabled"
             return self._refuse(_encoded(header, response), reason)
         if self.principal is not None and name != self._mechanism:
-            self._state = _State.REFUSED  # at its next frame, as in Kafka
+            self._state = _State.REFUSED  # As in Kafka, the connection is closed at its next frame.
         else:
             self._state = _State.AUTHENTICATE if version else _State.BARE_TOKENS
             self._mechanism, self._max_session_ms = name, offered[name].max_session_ms
@@ -158,7 +166,10 @@ class SaslAuthenticator:
         return Reply(_encoded(header, response))
 
     def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
-        """The mechanism's reply; a session begins if it is the last. Raises LoginRefused."""
+        """Pass a token to the mechanism and return its reply, starting a session on success.
+
+        Raises `LoginRefused` if authentication fails.
+        """
         assert self._server is not None, "the handshake has chosen a mechanism"
         outcome = self._server.evaluate(token, wall_ms)
         if not isinstance(outcome, Authenticated):
@@ -197,7 +208,7 @@ def _is_known_version(header: RequestHeader) -> bool:
 
 
 def _token_of(body: memoryview, version: int) -> bytes:
-    """That of a SaslAuthenticate request. Raises ProtocolError."""
+    """Return the token in a SaslAuthenticate request. Raises `ProtocolError` if it is malformed."""
     may_have_many_tags = version >= _FLEXIBLE_AUTHENTICATE and len(body) > _SMALL_BYTES
     if may_have_many_tags and len(body) - uvarint(body, 1, body[0])[0] > _SMALL_BYTES:
         raise MalformedMessage("SaslAuthenticate with much beside its token")

@@ -1,4 +1,4 @@
-"""Where the settings and the JAAS entries of one listener's mechanism are found, as in Kafka."""
+"""Looks up the settings and JAAS entries for a listener's SASL mechanism, using Kafka's rules."""
 
 from __future__ import annotations
 
@@ -25,20 +25,24 @@ _SECTION: Final = "KafkaServer"
 
 
 class JaasFile:
-    """The file that `KAFKA_OPTS` names. It is read once, when a listener first needs it."""
+    """The JAAS file named in `KAFKA_OPTS`. It is read once, when a listener first needs it."""
 
     def __init__(self, system_properties: Mapping[str, str]) -> None:
         self._system_properties = system_properties
-        # Java takes a URL too, and with a second = ignores all other configurations.
+        # Java also accepts a URL, and a second "=" that makes it ignore all other configurations.
         given = system_properties.get(_JAAS_FILE, "")
         self.path = given.removeprefix("=").removeprefix("file://").removeprefix("file:")
         self._sections: dict[str, list[JaasEntry]] | None = None if self.path else {}
 
     def section(self, name: str) -> list[JaasEntry]:
-        """Empty if there is none. Raises SecurityConfigError."""
+        """Return the entries of a section, or an empty list if the section does not exist.
+
+        Raises `SecurityConfigError` if the file cannot be read or parsed.
+        """
         if self._sections is None:
             try:
-                with open(self.path, "rb") as file:  # noqa: PTH123  # pathlib costs 4 ms of a start
+                # Importing pathlib would add 4 ms to startup.
+                with open(self.path, "rb") as file:  # noqa: PTH123
                     text = decode_text(file.read())
                 self._sections = read_sections(text, self._system_properties)
             except (OSError, TextFileError, JaasError) as error:
@@ -48,14 +52,19 @@ class JaasFile:
 
 
 class MechanismConfig:
-    """One mechanism on one listener. `options` are those of its login module in the JAAS entries,
-    `entries` all of these: a section of the file may serve several mechanisms.
+    """The configuration of one SASL mechanism on one listener.
+
+    `entries` holds all JAAS entries of the section, which may serve several mechanisms. `options`
+    holds the options of this mechanism's login module.
     """
 
     def __init__(
         self, settings: BrokerSettings, listener: str, mechanism: str, jaas_file: JaasFile
     ) -> None:
-        """SecurityConfigError: the mechanism or a login module is unknown, or JAAS is missing."""
+        """Load the JAAS entries.
+
+        Raises `SecurityConfigError` if they are missing or unsupported.
+        """
         self.listener = listener
         self.mechanism = mechanism
         self.prefix = f"listener.name.{listener.lower()}.{mechanism.lower()}."
@@ -71,18 +80,18 @@ class MechanismConfig:
         self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
     def value(self, key: str) -> Any:
-        """With the mechanism's prefix, else with the listener's, else that of the key itself."""
+        """Return a setting, preferring the mechanism prefix and then the listener prefix."""
         text = self._settings.originals.get(self.prefix + key)
         if text is None:
             return self._settings.of_listener(self.listener, key)
         return self._settings.declarations[key].parse(text)
 
     def own_text(self, key: str) -> str | None:
-        """For the keys that Kafka reads with the mechanism's prefix only."""
+        """Return the text of a setting that is valid only with the mechanism prefix, or None."""
         return self._settings.originals.get(self.prefix + key, "").strip() or None
 
     def error(self, reason: str) -> SecurityConfigError:
-        """One that names listener and mechanism."""
+        """Return a `SecurityConfigError` whose message names the listener and the mechanism."""
         return SecurityConfigError(f"{self.mechanism} on the listener {self.listener}: {reason}")
 
     def _find_entries(self, jaas_file: JaasFile) -> list[JaasEntry]:
@@ -104,7 +113,7 @@ class MechanismConfig:
 
 
 def require_supported(key: str, listener: str, mechanism: str) -> None:
-    """SecurityConfigError unless the `mechanism` that `key` names is built in."""
+    """Raise `SecurityConfigError` if setting `key` names an unsupported SASL mechanism."""
     if mechanism in _LOGIN_MODULES:
         return
     what = "GSSAPI (Kerberos), which is the default," if mechanism == "GSSAPI" else mechanism

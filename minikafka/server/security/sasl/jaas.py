@@ -1,11 +1,11 @@
-"""Reads JAAS configurations: a file with named sections, or the one entry of `sasl.jaas.config`.
+"""Parses JAAS configurations, either a file with sections or a single `sasl.jaas.config` entry.
 
     KafkaServer {
         org.apache.kafka.common.security.plain.PlainLoginModule required  // a comment
             username="admin" password='secret' user_admin=secret;
     };
 
-Errors name a line and never quote it, for any word may be a password.
+Error messages give a line number but never quote the line, because any word may be a password.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 _CONTROL_FLAGS: Final = ("required", "requisite", "sufficient", "optional")
-# As in Java's StreamTokenizer, a quotation ends with its line at the latest.
+# As in Java's StreamTokenizer, an unterminated string ends at the end of its line.
 _TOKEN: Final = re.compile(
     r"""(?P<blank>\s+|//[^\r\n]*|/\*.*?(?:\*/|\Z))
       | "(?P<double>(?:[^"\\\r\n]|\\.)*)"?
@@ -30,11 +30,11 @@ _PROPERTY: Final = re.compile(r"\$\{([^{}]*)\}")
 
 
 class JaasError(ValueError):
-    """Text that is no JAAS configuration."""
+    """Raised when a JAAS configuration has a syntax error."""
 
 
 class JaasEntry(NamedTuple):
-    """A login module, by the name of its class, with its options."""
+    """The class name of a JAAS login module, and its options."""
 
     module: str
     options: Mapping[str, str]
@@ -44,7 +44,7 @@ class JaasEntry(NamedTuple):
 
 
 def read_entry(text: str) -> JaasEntry:
-    """The value of `sasl.jaas.config`. Raises JaasError."""
+    """Parse the value of `sasl.jaas.config`. Raises `JaasError` if it is invalid."""
     reader = _Reader(text, None)
     entry = reader.entry()
     if not reader.is_at_end:
@@ -53,7 +53,10 @@ def read_entry(text: str) -> JaasEntry:
 
 
 def read_sections(text: str, system_properties: Mapping[str, str]) -> dict[str, list[JaasEntry]]:
-    """The sections of a file by name; `${name}` in a value is a system property. JaasError."""
+    """Parse a JAAS file into its sections, replacing `${name}` with system properties.
+
+    Raises `JaasError` if the file is invalid.
+    """
     reader = _Reader(text, system_properties)
     sections: dict[str, list[JaasEntry]] = {}
     while not reader.is_at_end:
@@ -75,7 +78,7 @@ class _Token(NamedTuple):
 
 
 class _Reader:
-    """Takes the tokens of a text one by one."""
+    """A parser that consumes the tokens of a JAAS configuration one at a time."""
 
     def __init__(self, text: str, system_properties: Mapping[str, str] | None) -> None:
         self._text = text

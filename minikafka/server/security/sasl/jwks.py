@@ -1,7 +1,7 @@
-"""Keeps the public keys of an OAuth provider up to date (KIP-768). Needs the extra `security`.
+"""Keeps an OAuth provider's public keys up to date (KIP-768). Requires the `security` extra.
 
-A login never waits for the provider: it is judged by the keys that are known. While the provider is
-down, the last ones hold.
+Authentication never waits for the provider, and always uses the cached keys. Those keys stay in use
+while the provider is unreachable.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.security")
 
 _MIN_INTERVAL_S: Final = 1.0
-"""Between two fetches, however many tokens name keys that are unknown."""
+"""The minimum time between two fetches, no matter how many tokens name unknown keys."""
 _AFTER_FAILURE_S: Final = 60.0
 
 
 class ProviderKeys:
-    """The keys at one listener's `sasl.oauthbearer.jwks.endpoint.url`; none before `run`.
+    """Caches the keys from a listener's `sasl.oauthbearer.jwks.endpoint.url`.
 
-    They are fetched at intervals and when a token names an unknown one. A file is read again at
-    the first login after it has changed.
+    `run` fetches the keys periodically, and also when a token names an unknown key. If the URL
+    refers to a file, the first authentication after the file changes reloads it.
     """
 
     def __init__(self, config: MechanismConfig) -> None:
-        """Raises SecurityConfigError."""
+        """Read the JWKS settings. Raises `SecurityConfigError` if the URL is invalid."""
         self._endpoint = Endpoint(config, "sasl.oauthbearer.jwks.endpoint.url")
         self._refresh_s, self._backoff_s, self._patience_s = (
             config.value(key) / 1000
@@ -52,7 +52,7 @@ class ProviderKeys:
         self._is_wanted = asyncio.Event()
 
     def validator(self, config: MechanismConfig) -> JwtValidator:
-        """What checks tokens against these keys."""
+        """Return a validator that checks tokens against these keys."""
         return JwtValidator(
             self,
             audiences=config.value("sasl.oauthbearer.expected.audience"),
@@ -62,23 +62,26 @@ class ProviderKeys:
         )
 
     def current(self) -> list[VerificationKey]:
-        """As `KeySource.current`."""
+        """Return the cached keys, after reloading them if their file has changed."""
         if self._endpoint.path is not None:
             self._follow_file(self._endpoint.path)
         return self._keys
 
     def key_is_missing(self) -> None:
-        """As `KeySource.key_is_missing`."""
+        """Request an early refresh, because a token named an unknown key."""
         self._is_wanted.set()
 
     async def loaded(self) -> None:
-        """Wait for the first attempt of `run`. SecurityConfigError if it has failed."""
+        """Wait for the first attempt to fetch the keys.
+
+        Raises `SecurityConfigError` if it failed.
+        """
         await self._was_tried.wait()
         if self._failure is not None:
             raise SecurityConfigError(self._failure)
 
     async def run(self) -> None:
-        """Fetch the keys, again and again, until the task is cancelled."""
+        """Refresh the keys periodically until the task is cancelled."""
         while True:
             try:
                 ask = self._endpoint.ask({}, backoff_s=self._backoff_s, patience_s=self._patience_s)

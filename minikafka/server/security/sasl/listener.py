@@ -1,4 +1,4 @@
-"""The logins that one listener takes (Kafka: SaslChannelBuilder, as a server)."""
+"""Sets up the SASL mechanisms that a listener accepts (Kafka's server-side SaslChannelBuilder)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 class SaslListener:
-    """What the connections of a listener share. New `mechanisms` count from the next handshake."""
+    """The SASL configuration that all connections of a listener share.
+
+    Changes to `mechanisms` apply from the next handshake.
+    """
 
     def __init__(
         self,
@@ -40,7 +43,7 @@ class SaslListener:
         self.wall_clock = wall_clock
 
     def new_authenticator(self) -> SaslAuthenticator:
-        """For one connection."""
+        """Create the authenticator for a new connection."""
         return SaslAuthenticator(lambda: self.mechanisms)
 
 
@@ -49,7 +52,7 @@ def offer(
     credentials: ScramCredentials,
     jwt_validator: Callable[[MechanismConfig], Validator],
 ) -> Mechanism:
-    """The mechanism as it is configured. Raises SecurityConfigError."""
+    """Build a mechanism from its configuration. Raises `SecurityConfigError` if that is invalid."""
     handler = config.own_text("sasl.server.callback.handler.class")
     if handler is not None and f".{config.mechanism.lower()}." not in handler:
         raise config.error(f"{handler} is the callback handler of another mechanism")
@@ -65,7 +68,7 @@ def offer(
 
 
 def takes_unsigned_tokens(config: MechanismConfig) -> bool:
-    """Whether anybody can log in by this mechanism, as anybody."""
+    """Return whether the mechanism accepts unsigned tokens, which anyone can forge."""
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR
 

@@ -1,4 +1,4 @@
-"""What the server's sides of all mechanisms have in common (Java: SaslServer)."""
+"""The interface and helpers shared by all server-side SASL mechanisms (Java's SaslServer)."""
 
 from typing import NamedTuple, Protocol
 
@@ -6,7 +6,7 @@ from minikafka.protocol.principal import KafkaPrincipal
 
 
 class Authenticated(NamedTuple):
-    """The end of an exchange: its last `reply`, and when the credential ends, if it does."""
+    """A successful authentication, with the final reply and the credential's expiry time."""
 
     principal: KafkaPrincipal
     reply: bytes = b""
@@ -14,10 +14,11 @@ class Authenticated(NamedTuple):
 
 
 class LoginRefused(Exception):
-    """The text is for the log. The client is `told` less, for it must not learn which users exist;
-    with None, only that its credentials are invalid.
+    """Raised when a client fails to authenticate. The exception's message is for the log.
 
-    Neither holds a secret, nor a name that is unknown here: that may be a misplaced password.
+    `told` is the message for the client, which must not reveal which users exist. If it is None,
+    the client gets a generic error. Neither message may contain a secret or an unknown user name,
+    which could be a misplaced password.
     """
 
     def __init__(self, reason: str, told: str | None = None) -> None:
@@ -26,15 +27,18 @@ class LoginRefused(Exception):
 
 
 class SaslServer(Protocol):
-    """One exchange."""
+    """The server side of one SASL exchange."""
 
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
-        """The challenge to the client's next message, or who it is. Raises LoginRefused."""
+        """Process a client message, and return either the next challenge or the final result.
+
+        Raises `LoginRefused` if authentication fails.
+        """
         ...
 
 
 def require_own_identity(authorization_id: str, user: str) -> None:
-    """Nobody acts as another, as SASL would allow. Raises LoginRefused."""
+    """Raise `LoginRefused` if the client asks to act as another user, which SASL would allow."""
     if authorization_id not in ("", user):
         raise LoginRefused(
             f"{user!r} wants to act as another",
@@ -44,5 +48,5 @@ def require_own_identity(authorization_id: str, user: str) -> None:
 
 
 def unescape_name(sasl_name: str) -> str:
-    """A name in SCRAM's messages and in the header of OAUTHBEARER (RFC 5801)."""
+    """Decode the escapes in a user name from a SCRAM or OAUTHBEARER message (RFC 5801)."""
     return sasl_name.replace("=2C", ",").replace("=3D", "=")

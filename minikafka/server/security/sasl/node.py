@@ -1,4 +1,4 @@
-"""The SASL of one node: of its listeners, and of its connections to other nodes."""
+"""Manages SASL for a node's listeners and for its connections to other nodes."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ _TO_CONTROLLERS: Final = "sasl.mechanism.controller.protocol"
 
 
 class NodeSasl:
-    """Owns the JAAS file, the credentials of SCRAM, and the tasks that ask OAuth providers.
+    """Owns the JAAS file, the SCRAM credentials and the tasks that contact OAuth providers.
 
-    Every method that takes settings raises SecurityConfigError if they cannot be followed.
+    Every method that takes settings raises `SecurityConfigError` if they are unusable.
     """
 
     def __init__(self, settings: BrokerSettings, wall_clock: WallClock, scope: Scope) -> None:
@@ -49,7 +49,7 @@ class NodeSasl:
         self._provider_keys: dict[str, ProviderKeys] = {}
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
-        """The logins that this listener takes."""
+        """Create the SASL configuration for the listener called `name`."""
         listener = self._listeners[name] = SaslListener(
             self._offered(settings, name),
             max_receive_bytes=settings.of_listener(name, "sasl.server.max.receive.size"),
@@ -60,7 +60,7 @@ class NodeSasl:
         return listener
 
     def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
-        """How this node logs in at that listener of other nodes."""
+        """Create the login with which this node authenticates to listener `name` on other nodes."""
         login = self._logins[name] = NodeLogin(*self._own_login(settings, name), self._scope)
         is_quorum = settings.is_controller and name in settings.controller_listener_names
         if is_quorum and login.mechanism in SCRAM_BY_NAME:
@@ -73,16 +73,19 @@ class NodeSasl:
         return login
 
     async def keys_loaded(self) -> None:
-        """Wait for the keys of OAuth providers. SecurityConfigError if one does not give them."""
+        """Wait for the keys of all OAuth providers.
+
+        Raises `SecurityConfigError` if a fetch fails.
+        """
         for keys in list(self._provider_keys.values()):
             await keys.loaded()
 
     def validate(self, settings: BrokerSettings) -> None:
-        """Try out settings that are to take effect."""
+        """Check that new settings are usable, without applying them."""
         self._changes(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Other mechanisms and JAAS entries from the next login on; all of them, or none."""
+        """Atomically switch to new mechanisms and JAAS entries for future authentications."""
         offered, logins = self._changes(settings)
         for name in offered.keys() & self._listeners.keys():
             if "OAUTHBEARER" not in self._listeners[name].mechanisms:
@@ -133,7 +136,7 @@ class NodeSasl:
             from minikafka.server.security.sasl.jwks import ProviderKeys
         except ImportError:
             raise config.error(f"checking signed tokens needs {install_hint('security')}") from None
-        # The settings of the keys are none of those that change while a node runs.
+        # The JWKS settings cannot change at run time, so the keys can be cached per listener.
         keys = self._provider_keys.get(config.listener)
         if keys is None:
             keys = self._provider_keys[config.listener] = ProviderKeys(config)

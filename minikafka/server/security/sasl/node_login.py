@@ -1,4 +1,4 @@
-"""This node's logins at other nodes, with the credentials in the JAAS entry of their listener."""
+"""Authenticates this node to other nodes, using the credentials in the listener's JAAS entry."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _WARNING_INTERVAL_S: Final = 10.0
 
 
 class NodeLogin:
-    """Logs channels in by `mechanism`, and again whenever their sessions are about to end."""
+    """Authenticates outgoing channels, and re-authenticates them before their sessions expire."""
 
     def __init__(self, mechanism: str, new_exchange: NewExchange, scope: Scope) -> None:
         self.mechanism = mechanism
@@ -42,7 +42,10 @@ class NodeLogin:
         self._warn_at: dict[tuple[str, int], float] = {}
 
     async def log_in(self, channel: SaslChannel, timeout_s: float, busy_s: float = 0) -> None:
-        """`timeout_s` applies to each step, after `busy_s` for earlier requests. ChannelError."""
+        """Authenticate `channel`. Raises `ChannelError` on failure.
+
+        Each step may take `timeout_s`, plus `busy_s` for requests that are already in flight.
+        """
         try:
             exchange = await self.new_exchange()
             renew_after_s = await log_in(channel, self.mechanism, exchange, busy_s + timeout_s)
@@ -64,7 +67,7 @@ class NodeLogin:
             channel.close(f"its session was not renewed: {str(error) or 'no answer in time'}")
 
     def _warn(self, address: tuple[str, int], error: AuthenticationFailed) -> None:
-        """Those who connect try again quietly, as they do for a node that is down."""
+        """Log a rate-limited warning, because callers would otherwise retry silently."""
         now = asyncio.get_running_loop().time()
         if now >= self._warn_at.get(address, now):
             self._warn_at[address] = now + _WARNING_INTERVAL_S
@@ -72,9 +75,10 @@ class NodeLogin:
 
 
 def own_exchanges(config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> NewExchange:
-    """What makes the exchange of each login. Raises SecurityConfigError.
+    """Return a factory for this node's client-side SASL exchanges.
 
-    Missing credentials fail the logins, not the start: a node that is alone never logs in.
+    Raises `SecurityConfigError` for invalid options. Missing credentials cause an error only on
+    authentication, because a single node never needs to authenticate.
     """
     if config.mechanism != "OAUTHBEARER":
         return _with_password(config)

@@ -1,7 +1,7 @@
-"""The server's side of OAUTHBEARER (RFC 7628, KIP-255), and what holds for the claims of any token.
+"""The server side of SASL/OAUTHBEARER (RFC 7628, KIP-255), and the checks common to all tokens.
 
-A token that is refused is answered with a challenge that says so; the login fails at the client's
-next message. Extensions (KIP-342) are taken and ignored.
+The server responds to an invalid token with an error challenge, and authentication fails on the
+client's next message. SASL extensions (KIP-342) are accepted and ignored.
 """
 
 from __future__ import annotations
@@ -19,19 +19,19 @@ from minikafka.server.security.sasl.mechanism import (
 )
 
 Validator = Callable[[str, int], Authenticated]
-"""Takes a token and the wall time in ms. Raises InvalidToken."""
+"""A function that validates a token at a wall-clock time in ms, or raises `InvalidToken`."""
 
 _INITIAL_RESPONSE: Final = re.compile(
     rb"n,(?:a=(?P<acts_as>[^,\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x01]*\x01){1,100})\x01"
 )
 _BEARER: Final = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-_~+/.A-Za-z0-9]+=*)\x01")
 _NAME_MAX_BYTES: Final = 32767
-"""What a string of the protocol holds: a principal travels to the controller as one."""
+"""The maximum length of a protocol string, in which a principal is forwarded to the controller."""
 _LATEST_S: Final = 2**63 // 1000
 
 
 class InvalidToken(Exception):
-    """The text says why, for the log. `scope` is what the token would need, if it lacks that."""
+    """Raised when a token is rejected. `scope` is the required scope if the token lacks it."""
 
     def __init__(self, reason: str, scope: str | None = None) -> None:
         super().__init__(reason)
@@ -39,14 +39,14 @@ class InvalidToken(Exception):
 
 
 class OAuthBearerServer:
-    """One exchange, with one token."""
+    """The server side of one OAUTHBEARER exchange."""
 
     def __init__(self, validate: Validator) -> None:
         self._validate = validate
         self._refusal: LoginRefused | None = None
 
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
-        """As `SaslServer.evaluate`."""
+        """Validate the client's token, and return its principal or an error challenge."""
         if self._refusal is not None:
             raise self._refusal
         initial = _INITIAL_RESPONSE.fullmatch(message)
@@ -76,7 +76,10 @@ class OAuthBearerServer:
 def bearer_of(
     claims: Mapping[str, Any], name_claim: str, wall_ms: int, skew_ms: int
 ) -> Authenticated:
-    """Who a token with these claims stands for, and until when. Raises InvalidToken."""
+    """Validate a token's claims, and return its principal and expiry time.
+
+    Raises `InvalidToken` if the name is missing or the token is not valid at `wall_ms`.
+    """
     name = claims.get(name_claim)
     name = name.strip() if isinstance(name, str) else ""
     if not (name and name.isprintable() and len(name.encode()) <= _NAME_MAX_BYTES):
@@ -94,7 +97,10 @@ def bearer_of(
 
 
 def time_claim_ms(claims: Mapping[str, Any], name: str) -> int | None:
-    """A claim in seconds since 1970, as ms; None if it is absent. Raises InvalidToken."""
+    """Return a timestamp claim in milliseconds, or None if the claim is absent.
+
+    Raises `InvalidToken` if the claim is not a valid number of seconds since 1970.
+    """
     seconds = claims.get(name)
     if seconds is None:
         return None

@@ -1,4 +1,4 @@
-"""The server's side of PLAIN (RFC 4616): one message with a name and a password."""
+"""The server side of SASL/PLAIN (RFC 4616), in which the client sends a name and a password."""
 
 import hashlib
 import hmac
@@ -17,17 +17,17 @@ _NOBODYS: Final = bytes(hashlib.sha256().digest_size)
 
 
 class PlainServer:
-    """Keeps nothing of an exchange, so one serves all logins of a listener.
+    """Verifies PLAIN passwords. It is stateless, so all connections of a listener share it.
 
-    Digests are compared, and one for an unknown user too: the time tells neither a password's
-    length nor who exists.
+    The server compares digests, even for unknown users, so that timing reveals neither password
+    lengths nor which users exist.
     """
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._digests = {user: _digest(password.encode()) for user, password in passwords.items()}
 
     def evaluate(self, message: bytes, wall_ms: int) -> Authenticated:
-        """As `SaslServer.evaluate`."""
+        """Verify the user name and password, and return the principal or raise `LoginRefused`."""
         parts = message.split(b"\0", 3)
         if len(parts) != 3:
             text = f"Invalid SASL/PLAIN response: expected 3 tokens, got {len(parts)}"

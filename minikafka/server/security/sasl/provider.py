@@ -1,4 +1,4 @@
-"""An address at an OAuth provider, or a file in its place: for public keys, or for tokens."""
+"""Reads public keys or tokens from an OAuth provider's URL or from a local file."""
 
 from __future__ import annotations
 
@@ -22,14 +22,21 @@ if TYPE_CHECKING:
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
 _MAY_PASS: Final = (408, 429)
-"""Statuses below 500 that another attempt may not get."""
+"""The HTTP statuses below 500 that are worth retrying."""
 
 
 class Endpoint:
-    """`path` is None unless it is a file; `shown` is the URL without what may be secret in it."""
+    """An HTTP or file URL of an OAuth provider.
+
+    `path` is set only for file URLs. `shown` is the URL without credentials and query, for use in
+    messages.
+    """
 
     def __init__(self, config: MechanismConfig, key: str) -> None:
-        """SecurityConfigError: `key` has no URL, or a store cannot be read."""
+        """Parse the URL in setting `key`.
+
+        Raises `SecurityConfigError` if the URL is invalid or a TLS store cannot be read.
+        """
         self._url: str = config.value(key) or ""
         try:
             parts = urlsplit(self._url)
@@ -49,9 +56,10 @@ class Endpoint:
         backoff_s: float = 0,
         patience_s: float = 0,
     ) -> bytes:
-        """The file's content, or the body of the answer. Raises OSError.
+        """Return the content of the file or of the HTTP response. Raises `OSError` on failure.
 
-        For `patience_s` it is asked again after pauses that double, from `backoff_s`.
+        Failed requests are retried for `patience_s`, with an exponential backoff that starts at
+        `backoff_s`.
         """
         if self.path is not None:
             return self.path.read_bytes()
@@ -75,7 +83,10 @@ class Endpoint:
 
 
 def _tls_context(config: MechanismConfig) -> SSLContext:
-    """By the `ssl.…` options of the JAAS entry, as in Kafka, and not by the listener's settings."""
+    """Build the TLS context for the provider from the `ssl.…` options in the JAAS entry.
+
+    As in Kafka, the listener's TLS settings are not used.
+    """
 
     def value(key: str) -> Any:
         declared, text = BrokerSettings.declarations[key], config.options.get(key)

@@ -1,7 +1,8 @@
-"""The server's side of SCRAM (RFC 5802, without channel binding), for users and delegation tokens.
+"""The server side of SASL/SCRAM (RFC 5802, without channel binding) for users and tokens.
 
-Credentials are metadata. A delegation token (KIP-48) logs in with its id as the name, its HMAC in
-base64 as the password and the extension `tokenauth=true`, and is then its owner.
+Credentials come from the cluster metadata. With a delegation token (KIP-48), the client sends the
+token id as the user name, the base64 HMAC as the password, and the extension `tokenauth=true`. It
+is then authenticated as the token's owner.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _CLIENT_FINAL: Final = re.compile(
 
 
 class Credential(NamedTuple):
-    """What a login is checked against, and who it then is."""
+    """The keys against which a SCRAM proof is verified, and the principal that they belong to."""
 
     principal: KafkaPrincipal
     salt: bytes
@@ -49,17 +50,18 @@ class Credential(NamedTuple):
 
 
 class ScramCredentials:
-    """Looks users and tokens up in `image`, which is empty until the node has its metadata."""
+    """Looks up SCRAM users and delegation tokens in `image`, which is empty during startup."""
 
     def __init__(self, token_secret: str | None, new_salt: Callable[[], str]) -> None:
         self.image = MetadataImage()
         self._token_secret = token_secret
         self._new_salt = new_salt
-        # Derived once: else whoever knows a token's id could make us spend milliseconds at will.
+        # The keys are cached, because anyone who knows a token id could otherwise trigger a key
+        # derivation of several milliseconds at will.
         self._token_keys: dict[tuple[str, ScramMechanism], tuple[bytes, int, bytes, bytes]] = {}
 
     def of_user(self, name: str, mechanism: ScramMechanism) -> Credential:
-        """Raises LoginRefused."""
+        """Return a user's credential. Raises `LoginRefused` if there is none for the mechanism."""
         record = self.image.scram_credentials.get((name, mechanism.number))
         if record is None:
             raise LoginRefused("a user without a password for this mechanism")
@@ -72,7 +74,7 @@ class ScramCredentials:
         )
 
     def of_token(self, token_id: str, mechanism: ScramMechanism, wall_ms: int) -> Credential:
-        """Raises LoginRefused."""
+        """Return a delegation token's credential. Raises `LoginRefused` if unknown or expired."""
         tokens = self.image.delegation_tokens
         token = tokens.get(token_id)
         if token is None or not self._token_secret:
@@ -96,7 +98,7 @@ class ScramCredentials:
 
 
 class ScramServer:
-    """One exchange of two messages. `nonce` must be unpredictable and without commas."""
+    """The server side of one SCRAM exchange. `nonce` must be unpredictable and have no commas."""
 
     def __init__(
         self, mechanism: ScramMechanism, credentials: ScramCredentials, nonce: str
@@ -109,7 +111,7 @@ class ScramServer:
         self._transcript = ""
 
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
-        """As `SaslServer.evaluate`."""
+        """Return the challenge for the client's first message, or verify its final message."""
         if not self._transcript:
             return self._challenge(_parse(_CLIENT_FIRST, message), wall_ms)
         return self._verify(_parse(_CLIENT_FINAL, message), wall_ms)
@@ -126,10 +128,10 @@ class ScramServer:
         return challenge.encode()
 
     def _verify(self, final: re.Match[str], wall_ms: int) -> Authenticated:
-        # Older versions of librdkafka put their own nonce before the whole once more.
+        # Older versions of librdkafka prepend the client nonce a second time.
         if not final["nonce"].endswith(self._nonce):
             raise LoginRefused("the nonce of another exchange")
-        # Looked up again: a password that was changed meanwhile lets nobody in any more.
+        # Look up the credential again, so that a password changed during the exchange is rejected.
         mechanism, credential = self._mechanism, self._credential(wall_ms)
         transcript = f"{self._transcript},{final['signed']}".encode()
         try:
@@ -149,7 +151,7 @@ class ScramServer:
 
 
 def _parse(form: re.Pattern[str], message: bytes) -> re.Match[str]:
-    """As in Kafka, a name beyond ASCII never logs in."""
+    """Match a SCRAM message against `form`. As in Kafka, non-ASCII names are rejected."""
     if len(message) > _MESSAGE_MAX_BYTES or not message.isascii():
         raise LoginRefused("a message that is too long, or not ASCII")
     found = form.fullmatch(message.decode())

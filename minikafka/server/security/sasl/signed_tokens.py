@@ -1,6 +1,7 @@
-"""Checks JWTs against the public keys of their provider (KIP-768). Needs the extra `security`.
+"""Validates JWTs against their provider's public keys (KIP-768). Requires the `security` extra.
 
-PyJWT verifies signature, audience and issuer. Times are judged here, by the node's wall clock.
+PyJWT verifies the signature, audience and issuer. This module checks the time claims against the
+node's wall clock.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _ALGORITHMS: Final = {
     ("EC", "P-521"): ("ES512",),
     ("OKP", "Ed25519"): ("EdDSA",),
 }
-"""By type and curve of a key. Shared secrets are absent: what a provider publishes is none."""
+"""The allowed algorithms by key type and curve. HMAC is excluded, as published keys are public."""
 _PUBLIC_FIELDS: Final = ("kty", "crv", "n", "e", "x", "y")
 _RSA_MIN_BITS: Final = 2048
 
@@ -41,19 +42,22 @@ class VerificationKey(NamedTuple):
 
 
 class KeySource(Protocol):
-    """The keys of a provider, as far as they are known now."""
+    """A source of an OAuth provider's public keys."""
 
     def current(self) -> Sequence[VerificationKey]:
-        """Never waits."""
+        """Return the keys that are currently known, without waiting for the provider."""
         ...
 
     def key_is_missing(self) -> None:
-        """A token has named a key that is not among them; the provider may have a new one."""
+        """Report that a token named an unknown key, which the provider may have added recently."""
         ...
 
 
 class JwtValidator(NamedTuple):
-    """Kafka's OAuthBearerValidatorCallbackHandler. Without `audiences`, a token must name none."""
+    """Validates signed JWTs, like Kafka's OAuthBearerValidatorCallbackHandler.
+
+    If `audiences` is empty, a token must not name an audience.
+    """
 
     source: KeySource
     audiences: tuple[str, ...]
@@ -62,7 +66,7 @@ class JwtValidator(NamedTuple):
     skew_ms: int
 
     def validate(self, token: str, wall_ms: int) -> Authenticated:
-        """As `Validator`."""
+        """Verify a token and return its principal. Raises `InvalidToken` if it is rejected."""
         header = read_token(token)[0]
         named = [key for key in self.source.current() if header.get("kid") in (None, key.key_id)]
         if not named:
@@ -70,7 +74,8 @@ class JwtValidator(NamedTuple):
             raise InvalidToken("its key is not among those that the provider signs with")
         for key in named:
             if header.get("alg") in key.algorithms:
-                with suppress(jwt.InvalidSignatureError):  # without an id it may be another key
+                # A token without a key id may match another key.
+                with suppress(jwt.InvalidSignatureError):
                     claims = self._verified_claims(token, key)
                     return bearer_of(claims, self.name_claim, wall_ms, self.skew_ms)
         raise InvalidToken("the provider has not signed it")
@@ -94,12 +99,15 @@ class JwtValidator(NamedTuple):
         except jwt.InvalidSignatureError:
             raise
         except jwt.PyJWTError as error:
-            raise InvalidToken(f"{str(error)[:100]!r}") from None  # it may quote the header
+            # The error may quote the token's header.
+            raise InvalidToken(f"{str(error)[:100]!r}") from None
 
 
 def read_key_set(document: bytes) -> list[VerificationKey]:
-    """The keys for signatures in a JWKS (RFC 7517), without those that are weak, damaged or of
-    unknown kinds. ValueError: it is none.
+    """Return the signing keys in a JWKS document (RFC 7517).
+
+    Weak, malformed and unsupported keys are skipped. Raises `ValueError` if the document is not a
+    key set.
     """
     try:
         keys = json.loads(document)["keys"]

@@ -1,4 +1,4 @@
-"""This node's own tokens: from a file, or by the client credentials grant (RFC 6749, 4.4)."""
+"""Obtains this node's OAuth tokens from a file or by client credentials grant (RFC 6749, 4.4)."""
 
 from __future__ import annotations
 
@@ -19,15 +19,18 @@ if TYPE_CHECKING:
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
 _REUSED_SHARE: Final = 0.8
-"""Of a token's lifetime. Sessions are renewed later than that, and so get a new token."""
+"""The fraction of its lifetime for which a token is reused.
+
+Sessions are renewed later than that, so each renewal gets a new token.
+"""
 _RETRY_MS: Final = 1000
 
 
 class TokenRetriever:
-    """Kafka's OAuthBearerLoginCallbackHandler. All logins share a token, and the request for it."""
+    """Fetches and caches a shared token (Kafka's OAuthBearerLoginCallbackHandler)."""
 
     def __init__(self, config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> None:
-        """Raises SecurityConfigError."""
+        """Read the token endpoint settings. Raises `SecurityConfigError` if they are invalid."""
         self._endpoint = Endpoint(config, "sasl.oauthbearer.token.endpoint.url")
         self._wall_clock = wall_clock
         self._scope = scope
@@ -38,10 +41,14 @@ class TokenRetriever:
         self._retrieval: asyncio.Task[None] | None = None
 
     async def token(self) -> str:
-        """While the provider is down, the last one until it expires. AuthenticationFailed."""
+        """Return a valid token, using the cached token while the provider is unreachable.
+
+        Raises `AuthenticationFailed` if there is no unexpired token.
+        """
         if self._wall_clock.now_ms() >= self._renew_at_ms:
             if self._retrieval is None or self._retrieval.done():
-                # A task of its own: the provider may be slower than a connection is patient.
+                # Use a separate task, because the provider may take longer than the connection's
+                # timeout.
                 self._retrieval = self._scope.spawn(self._retrieve(), "get a token")
             await asyncio.wait([self._retrieval], timeout=1 if self._is_valid() else None)
         if not self._is_valid():
@@ -69,7 +76,7 @@ class TokenRetriever:
 
 
 def _token_request(config: MechanismConfig) -> tuple[dict[str, str], bytes]:
-    """Headers and body."""
+    """Return the HTTP headers and body of a client credentials request."""
     client_id, secret, scope = (
         config.value(key) or config.options.get(option, "").strip()
         for key, option in (

@@ -1,7 +1,7 @@
-"""Tokens without a signature (RFC 7515, appendix A.5): Kafka's default for OAUTHBEARER.
+"""Creates and validates unsigned JWTs (RFC 7515, appendix A.5), Kafka's OAUTHBEARER default.
 
-Anybody can make one with any name, so they are for development alone. The options are those of the
-JAAS entry: `unsecuredLogin…` for making tokens, `unsecuredValidator…` for taking them (KIP-255).
+Anyone can create such a token with any name, so use them only for development. The JAAS options
+`unsecuredLogin…` control token creation, and `unsecuredValidator…` control validation (KIP-255).
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 
 
 class UnsecuredValidator:
-    """Believes what a token says (Kafka: OAuthBearerUnsecuredValidatorCallbackHandler)."""
+    """Accepts unsigned tokens (Kafka's OAuthBearerUnsecuredValidatorCallbackHandler)."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """ValueError: an option that should be a number is none."""
+        """Read the JAAS options. Raises `ValueError` if a numeric option is not a number."""
         own = _with_prefix(options, "unsecuredValidator")
         self._name_claim = own.get("PrincipalClaimName", "").strip() or "sub"
         self._scope_claim = own.get("ScopeClaimName", "").strip() or "scope"
@@ -30,7 +30,7 @@ class UnsecuredValidator:
         self._skew_ms = int(own.get("AllowableClockSkewMs", "").strip() or 0)
 
     def __call__(self, token: str, wall_ms: int) -> Authenticated:
-        """As `Validator`."""
+        """Check an unsigned token's claims, and return its principal or raise `InvalidToken`."""
         header, claims, signature = read_token(token)
         if header.get("alg") != "none" or signature:
             raise InvalidToken("it is signed, and this listener has no validator for that")
@@ -45,10 +45,10 @@ class UnsecuredValidator:
 
 
 class UnsecuredLogin:
-    """Makes tokens (Kafka: OAuthBearerUnsecuredLoginCallbackHandler)."""
+    """Creates unsigned tokens (Kafka's OAuthBearerUnsecuredLoginCallbackHandler)."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """ValueError: an option that should be a number is none."""
+        """Read the JAAS options. Raises `ValueError` if a numeric option is not a number."""
         own = _with_prefix(options, "unsecuredLogin")
         numbers, lists = _with_prefix(own, "NumberClaim_"), _with_prefix(own, "ListClaim_")
         self._lifetime_s = int(own.get("LifetimeSeconds", 3600))
@@ -60,14 +60,17 @@ class UnsecuredLogin:
         }
 
     def token(self, wall_ms: int) -> str:
-        """One that begins in this second."""
+        """Return a new unsigned token that is issued at `wall_ms`."""
         times = {"iat": wall_ms // 1000, "exp": wall_ms / 1000 + self._lifetime_s}
         parts = (json.dumps(part).encode() for part in ({"alg": "none"}, self._claims | times))
         return "".join(urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts)
 
 
 def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
-    """Header, claims and signature of a JWT, none of them verified. Raises InvalidToken."""
+    """Return a JWT's header, claims and signature without verifying them.
+
+    Raises `InvalidToken` if the token is malformed.
+    """
     try:
         *encoded, signature = token.split(".", 2)
         header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)

@@ -1,7 +1,7 @@
-"""TLS from Kafka's settings.
+"""Builds TLS contexts from Kafka's `ssl.*` settings.
 
-`factory.SslFactory` makes the contexts of one listener. `stores` reads its keys and certificates,
-in the formats of `jks`, `pkcs12` and `pem`; `suites` knows Java's names of protocols and ciphers.
-A client's principal is the subject of its certificate (`certificate`), shortened by
-`principal_mapper`. Handshakes and encryption are the network's: `network/tls_transport.py`.
+`factory.SslFactory` creates the contexts of one listener. `stores` reads keys and certificates in
+the `jks`, `pkcs12` and `pem` formats, and `suites` translates Java's protocol and cipher names. A
+client's principal is its certificate's subject (`certificate`), transformed by `principal_mapper`.
+The handshake and encryption are implemented in `network/tls_transport.py`.
 """

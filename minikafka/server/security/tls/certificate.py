@@ -1,8 +1,8 @@
-"""The names in an X.509 certificate (RFC 5280), spelled as Java spells them.
+"""Extracts the names from an X.509 certificate (RFC 5280) and formats them as Java does.
 
-ACLs that were written for Kafka name a client by `X500Principal.getName()`. That is RFC 2253 with
-Java's own choices: which attributes have a keyword, what is escaped, what is shown in hexadecimal.
-Nothing is verified here; that is OpenSSL's work.
+ACLs written for Kafka identify a client by `X500Principal.getName()`. That format is RFC 2253 with
+Java's own choice of keywords, escapes and hexadecimal values. This module does not verify
+certificates, which is left to OpenSSL.
 """
 
 from typing import Final, NamedTuple
@@ -21,7 +21,8 @@ _KEYWORDS: Final = {
     "0.9.2342.19200300.100.1.25": "DC",
 }
 _BMP_STRING: Final = 0x1E
-#: UTF8String, PrintableString, T61String, IA5String, GeneralString, and that
+#: These are the tags of UTF8String, PrintableString, T61String, IA5String, GeneralString and
+#: BMPString.
 _STRINGS: Final = frozenset({0x0C, 0x13, 0x14, 0x16, 0x1B, _BMP_STRING})
 _ESCAPES: Final = {0: "\\00"} | {ord(special): f"\\{special}" for special in ',=+<>#;"\\'}
 _ESCAPED_AT_THE_ENDS: Final = " \r"
@@ -32,7 +33,7 @@ _SUBJECT_ALT_NAME: Final = "2.5.29.17"
 
 
 class Certificate(NamedTuple):
-    """`alternative_names` are those of the subject (hosts, addresses, …), each as DER."""
+    """A parsed certificate. `alternative_names` holds its DER-encoded subject alternative names."""
 
     der: bytes
     subject: str
@@ -41,7 +42,7 @@ class Certificate(NamedTuple):
 
 
 def read_certificate(der: bytes) -> Certificate:
-    """Raises DerError."""
+    """Parse a DER-encoded certificate. Raises `DerError` if it is malformed."""
     match read_element(der).children():
         case [signed, _, _]:
             fields = [field for field in signed.children() if field.tag != _VERSION]
@@ -56,7 +57,10 @@ def read_certificate(der: bytes) -> Certificate:
 
 
 def distinguished_name(name: Element) -> str:
-    """`CN=Doe\\, Jo,O=Shop`: the last part first. Raises DerError."""
+    """Format an X.500 name with its last component first, as in `CN=Doe\\, Jo,O=Shop`.
+
+    Raises `DerError` if the name is malformed.
+    """
     parts = ("+".join(map(_attribute, part.children(SET))) for part in reversed(name.children()))
     return ",".join(parts)
 
@@ -74,8 +78,10 @@ def _attribute(attribute: Element) -> str:
 
 
 def _text(value: Element) -> str:
-    """Java 17 reads the older kinds of strings as UTF-8, Java 25 as Latin-1: here each has its way
-    where the other would garble the name.
+    """Decode an ASN.1 string, trying UTF-8 before Latin-1 for the legacy string types.
+
+    Java 17 reads those types as UTF-8 and Java 25 as Latin-1. This function uses whichever does not
+    garble the name.
     """
     if value.tag == _BMP_STRING:
         return value.content.decode("utf-16-be", "replace")

@@ -1,4 +1,4 @@
-"""The TLS settings of one listener."""
+"""Collects the TLS settings that apply to one listener."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ if TYPE_CHECKING:
 
 
 class SslConfig(NamedTuple):
-    """Each field is the setting `ssl.…` of its name; None where that is unset or empty."""
+    """A listener's TLS settings.
+
+    Each field holds the matching `ssl.…` setting, or None if unset.
+    """
 
     keystore_location: str | None
     keystore_password: str | None
@@ -34,25 +37,25 @@ class SslConfig(NamedTuple):
 
     @property
     def admission(self) -> tuple[str | None, ...]:
-        """What decides who gets in, and as whom."""
+        """The settings that determine which clients are accepted and which principals they get."""
         trusted = self.truststore_location, self.truststore_certificates
         return *trusted, self.client_auth, self.principal_mapping_rules
 
     @property
     def keystore_name(self) -> str:
-        """What a message calls the key store."""
+        """The setting that identifies the key store, for use in error messages."""
         location = self.keystore_location
         return f"ssl.keystore.location={location}" if location else "ssl.keystore.key"
 
     @property
     def truststore_name(self) -> str:
-        """What a message calls the trust store."""
+        """The setting that identifies the trust store, for use in error messages."""
         location = self.truststore_location
         return f"ssl.truststore.location={location}" if location else "ssl.truststore.certificates"
 
 
 def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslConfig:
-    """The settings with the listener's prefix, and the general ones where it has none."""
+    """Return a listener's TLS settings, preferring listener-prefixed keys to the general keys."""
 
     def value(key: str) -> Any:
         return settings.of_listener(listener, key)
@@ -60,12 +63,12 @@ def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslCon
     client_auth = value("ssl.client.auth")
     own_key = f"listener.name.{listener.lower()}.ssl.client.auth"
     if protocol == "SASL_SSL" and own_key not in settings.originals:
-        client_auth = "none"  # KIP-684: the general key was never meant for these
+        client_auth = "none"  # The general key does not apply to SASL_SSL (KIP-684).
     return ssl_config_of(value, client_auth)
 
 
 def ssl_config_of(value: Callable[[str], Any], client_auth: str = "none") -> SslConfig:
-    """`value` gives that of a key."""
+    """Build an `SslConfig` by calling `value` with the name of each setting."""
     return SslConfig(
         keystore_location=value("ssl.keystore.location") or None,
         keystore_password=value("ssl.keystore.password") or None,

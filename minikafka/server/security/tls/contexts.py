@@ -1,4 +1,4 @@
-"""What the TLS settings of a listener and its stores come to at one time."""
+"""Builds the server and client SSL contexts for a listener from its settings and stores."""
 
 import ssl
 from contextlib import suppress
@@ -23,14 +23,15 @@ _HANDSHAKE_FLIGHTS: Final = 4
 
 
 class SslContexts:
-    """`server` accepts the listener's clients, `client` connects to that listener of other nodes.
+    """An immutable pair of SSL contexts for one listener.
 
-    Never changed: a connection keeps the one that it began with. Sessions are resumed only within
-    one, so that none outlasts the trust store that let it in.
+    `server` accepts the listener's clients, and `client` connects to the same listener on other
+    nodes. A connection keeps the context that it started with. TLS sessions can be resumed only
+    within one context, so a session never outlives the trust store that accepted it.
     """
 
     def __init__(self, config: SslConfig, stores: Stores) -> None:
-        """Raises SecurityConfigError."""
+        """Create the server context. Raises `SecurityConfigError` if the settings are invalid."""
         algorithm = config.endpoint_identification_algorithm
         if algorithm is not None and algorithm.lower() != "https":
             raise SecurityConfigError(
@@ -44,13 +45,18 @@ class SslContexts:
 
     @cached_property
     def client(self) -> ssl.SSLContext:
-        """Shows the listener's own certificate where one is asked for."""
+        """The context for outgoing connections, which presents the listener's certificate on
+        request.
+        """
         context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         context.check_hostname = self.config.endpoint_identification_algorithm is not None
         return context
 
     def principal_of(self, certificate: bytes | None) -> KafkaPrincipal:
-        """Who has shown this verified certificate (DER), or none. Raises HandshakeRefused."""
+        """Return the principal for a verified DER certificate, or ANONYMOUS if there is none.
+
+        Raises `HandshakeRefused` if the certificate is unreadable or no mapping rule matches.
+        """
         if certificate is None:
             return ANONYMOUS
         try:
@@ -63,9 +69,9 @@ class SslContexts:
         return KafkaPrincipal("User", name)
 
     def require_handshake_with(self, other: "SslContexts") -> None:
-        """A broker with these must be able to connect to one with the `other`, host names apart.
+        """Check in memory that a broker with these contexts can connect to a broker with `other`.
 
-        Raises SecurityConfigError.
+        Host names are not verified. Raises `SecurityConfigError` if the handshake fails.
         """
         context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         context.check_hostname = False

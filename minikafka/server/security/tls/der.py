@@ -1,4 +1,4 @@
-"""As much of ASN.1's Distinguished Encoding Rules (X.690) as certificates and key stores need."""
+"""Parses the subset of ASN.1 DER (X.690) that certificates and key stores need."""
 
 from typing import Final, NamedTuple
 
@@ -13,18 +13,18 @@ _OID_MAX_BYTES: Final = 256
 
 
 class DerError(ValueError):
-    """Bytes are not the DER that they should be."""
+    """Raised when DER data is malformed or has an unexpected structure."""
 
 
 class Element(NamedTuple):
-    """One value; `encoded` is all of it: tag, length and `content`."""
+    """One DER value. `encoded` is its full encoding, including the tag and the length."""
 
     tag: int
     content: bytes
     encoded: bytes
 
     def children(self, tag: int = SEQUENCE) -> "list[Element]":
-        """The values within this one, which must have `tag`. Raises DerError."""
+        """Return the nested values. Raises `DerError` if this value does not have `tag`."""
         if self.tag != tag:
             raise DerError(f"a value with tag {self.tag:#x} where {tag:#x} belongs")
         found, position = [], 0
@@ -34,14 +34,14 @@ class Element(NamedTuple):
         return found
 
     def pair(self) -> "tuple[Element, Element]":
-        """The two values of a sequence. Raises DerError."""
+        """Return the two values of a sequence. Raises `DerError` if there are not exactly two."""
         children = self.children()
         if len(children) != 2:
             raise DerError(f"{len(children)} values where two belong")
         return children[0], children[1]
 
     def oid(self) -> str:
-        """An object identifier in its dotted form. Raises DerError."""
+        """Return this object identifier in dotted form. Raises `DerError` if it is invalid."""
         content = self.content
         is_whole = 0 < len(content) <= _OID_MAX_BYTES and not content[-1] & _MORE
         if self.tag != OBJECT_IDENTIFIER or not is_whole:
@@ -57,7 +57,7 @@ class Element(NamedTuple):
 
 
 def read_element(data: bytes, position: int = 0) -> Element:
-    """The value that begins at `position`. Raises DerError."""
+    """Parse the DER value that starts at `position`. Raises `DerError` if it is malformed."""
     start = position + 2
     if start > len(data):
         raise DerError("a value is cut short")

@@ -1,4 +1,4 @@
-"""What a key store or a trust store holds, whatever its format."""
+"""Represents the contents of key stores and trust stores, independently of the file format."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -7,13 +7,13 @@ from minikafka.server.security.tls.certificate import Certificate
 
 
 class StoreError(ValueError):
-    """A store cannot be read. The text says why, and shows nothing of it or of its password."""
+    """Raised when a store cannot be read. The message never reveals its content or password."""
 
 
 class KeyEntry(NamedTuple):
-    """A private key as PEM, and its certificates: its own first, then the issuer of each.
+    """A PEM private key and its certificate chain, starting with the key's own certificate.
 
-    A key that came as encrypted PEM is still encrypted.
+    A key that was loaded from encrypted PEM is still encrypted.
     """
 
     key_pem: bytes
@@ -24,7 +24,7 @@ class KeyEntry(NamedTuple):
 
 
 def chain_of(own: Certificate, others: Iterable[Certificate]) -> tuple[Certificate, ...]:
-    """`own`, then its issuer, and so on, as far as they are among the `others`."""
+    """Return the chain that starts with `own` and continues with its issuers found in `others`."""
     by_subject = {each.subject: each for each in others if each != own}
     chain = [own]
     while chain[-1].issuer != chain[-1].subject and chain[-1].issuer in by_subject:

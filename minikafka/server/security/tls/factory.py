@@ -1,4 +1,4 @@
-"""The TLS of one listener while a node runs (Kafka: SslFactory), renewed by KIP-226."""
+"""Manages a listener's TLS contexts and reloads them at run time (Kafka's SslFactory, KIP-226)."""
 
 from __future__ import annotations
 
@@ -21,13 +21,14 @@ logger = logging.getLogger("minikafka.security")
 
 
 class SslFactory:
-    """Owns `contexts`, with which the next connection to or from this listener begins.
+    """Holds the `contexts` that new connections to or from a listener use.
 
-    While it `is_closed`, they would let in others than the settings say, so nobody is let in.
+    If `is_closed` is true, the contexts would accept different clients than the settings specify,
+    so the listener rejects all clients.
     """
 
     def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
-        """Raises SecurityConfigError."""
+        """Load the listener's stores. Raises `SecurityConfigError` if they are unusable."""
         self.is_closed = False
         self._listener = listener
         self._protocol = protocol
@@ -44,10 +45,10 @@ class SslFactory:
         self._remark()
 
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
-        """Raises SecurityConfigError for a change that is to be refused; nothing is changed.
+        """Raise `SecurityConfigError` if a settings change must be rejected. Nothing is modified.
 
-        Other brokers are renewed before or after this one, so old and new must accept each other.
-        `reconfigure` does not ask that: after a restart it takes several changes in one step.
+        Brokers are updated one after another, so the old and new stores must accept each other.
+        `reconfigure` skips that check, because after a restart it applies several changes at once.
         """
         present, renewed = self.contexts, self._renewed(settings, altered_keys)
         if renewed is present:
@@ -59,10 +60,10 @@ class SslFactory:
                 renewed.require_handshake_with(present)
 
     def _renewed(self, settings: BrokerSettings, altered_keys: Collection[str]) -> SslContexts:
-        """The contexts that `settings` give. Raises SecurityConfigError.
+        """Return the contexts for `settings`. Raises `SecurityConfigError` if they are unusable.
 
-        Files are read again if a setting differs, or if one of this listener's is among the
-        `altered_keys`: to set a path once more is how a file that was overwritten is announced.
+        The files are reloaded if a setting has changed or if `altered_keys` includes a TLS setting
+        of this listener. Operators reload an overwritten file by setting the same path again.
         """
         present = self.contexts
         config = ssl_config(settings, self._listener, self._protocol)
@@ -81,9 +82,9 @@ class SslFactory:
     def reconfigure(
         self, settings: BrokerSettings, altered_keys: Collection[str], *, is_starting: bool = False
     ) -> None:
-        """Follow the settings in effect. What is no good is logged, and does no harm.
+        """Apply new settings. If they are invalid, log an error and keep the current contexts.
 
-        A node that `is_starting` also takes what needs a restart: this is one.
+        If `is_starting` is true, changes that require a restart are also accepted.
         """
         try:
             renewed = self._renewed(settings, altered_keys)
@@ -118,13 +119,15 @@ class SslFactory:
 
 
 def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
-    """Clients and ACLs that knew the broker by its certificate must know it by the new one."""
+    """Reject changes that need a restart or would change the broker's identity for clients and
+    ACLs.
+    """
     before, after, config = present.stores, renewed.stores, renewed.config
     if bool(before.keys) != bool(after.keys):
         raise SecurityConfigError("a key store is neither added nor removed without a restart")
     if after.trusted and not before.trusted:
         raise SecurityConfigError("a trust store is not added without a restart")
-    if before.trusted and not after.trusted:  # it would trust all public authorities
+    if before.trusted and not after.trusted:  # The broker would then trust all public CAs.
         raise SecurityConfigError("a trust store is not removed without a restart")
     old, new = ([entry.chain[0] for entry in stores.keys] for stores in (before, after))
     old_subjects, new_subjects = ({each.subject.lower() for each in own} for own in (old, new))

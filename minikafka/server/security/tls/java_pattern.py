@@ -1,7 +1,7 @@
-"""Java's regular expressions (java.util.regex.Pattern), translated for Python's `re`.
+"""Translates Java regular expressions (java.util.regex.Pattern) to Python's `re` syntax.
 
-Most of the two syntaxes is the same. What differs is translated: `\\p{…}`, `\\Q…\\E`, `\\z`, `\\h`,
-named groups, flags in the middle, nested and intersected classes, and what ends a line.
+The two syntaxes are mostly the same. This module translates `\\p{…}`, `\\Q…\\E`, `\\z`, `\\h`,
+named groups, inline flags, nested and intersected character classes, and line terminators.
 """
 
 import re
@@ -46,7 +46,7 @@ _GROUP_NAME: Final = re.compile(r"(\(\?|\\k)<([a-zA-Z][a-zA-Z0-9]*)>")
 
 
 def compile_java(pattern: str) -> re.Pattern[str]:
-    """Raises re.error: it is no pattern, or has what cannot be translated."""
+    """Compile a Java pattern. Raises `re.error` if it is invalid or cannot be translated."""
     unquoted = _QUOTED.sub(lambda m: m[0] if m[1] is None else re.escape(m[1]), pattern)
     translator = _Translator(unquoted)
     translated = translator.alternatives()
@@ -59,18 +59,19 @@ def compile_java(pattern: str) -> re.Pattern[str]:
 
 
 class _Translator:
-    """Reads one pattern from its beginning."""
+    """A recursive descent translator for one Java pattern."""
 
     def __init__(self, pattern: str) -> None:
         self._pattern = pattern
         self._position = 0
 
     def alternatives(self, flags: tuple[str, ...] = ()) -> str:
-        """Up to the end of the group; `flags` were set by the groups around it."""
+        """Translate up to the end of the current group. `flags` come from the enclosing groups."""
         branches, own_flags = [""], list[str]()
         while not self._is_at(")") and self._position < len(self._pattern):
             if self.take("|"):
-                # Python has flags for whole groups only: each branch opens them again.
+                # Python's inline flags apply only to whole groups, so each branch must set them
+                # again.
                 branches[-1] += ")" * len(own_flags)
                 branches.append("".join(f"(?{each}:" for each in own_flags))
             elif found := self._match(_FLAGS):
@@ -111,7 +112,7 @@ class _Translator:
         return f"{inner})"
 
     def _rest_of_class(self) -> str:
-        """Python's classes neither nest nor intersect: a class becomes looks at one character."""
+        """Translate a character class to lookaheads, because Python's classes cannot nest."""
         is_negated = self.take("^")
         unions = [[self._member()]]
         while not self.take("]"):
@@ -157,7 +158,7 @@ class _Translator:
 
 @cache
 def _property(name: str) -> str:
-    """The members of a POSIX class or of a general category of Unicode, as ranges."""
+    """Return the character ranges of a POSIX class or a Unicode general category."""
     if name in _POSIX:
         return _POSIX[name]
     wanted = _CATEGORIES.get(name.removeprefix("Is"), name.removeprefix("Is"))

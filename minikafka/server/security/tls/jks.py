@@ -1,12 +1,12 @@
-"""Java's own key store format, JKS (sun.security.provider.JavaKeyStore and KeyProtector).
+"""Reads Java's JKS key store format (sun.security.provider.JavaKeyStore and KeyProtector).
 
-    store:        magic, version, count, entries, SHA-1 of (password, a fixed text, all before)
-    entry:        tag, alias, date, then a key with its certificates (1) or a trusted one (2)
-    certificate:  its type (since version 2), DER
-    key:          an EncryptedPrivateKeyInfo around: salt, PKCS#8 XOR a stream of SHA-1, check
+    store:        magic, version, count, entries, SHA-1 of (password, a fixed text, prior bytes)
+    entry:        tag, alias, date, then a key with its chain (tag 1) or a certificate (tag 2)
+    certificate:  type (since version 2), DER
+    key:          an EncryptedPrivateKeyInfo containing salt, PKCS#8 XOR a SHA-1 stream, checksum
 
-Numbers are big-endian, passwords UTF-16. The store's password only shows that nothing was changed;
-each key has a password of its own, which is mostly the same.
+Numbers are big-endian and passwords are UTF-16. The store password only protects the file's
+integrity. Each key is encrypted with a separate password, which is usually the same.
 """
 
 from hashlib import sha1
@@ -28,11 +28,11 @@ _WHITENER: Final = b"Mighty Aphrodite"
 _KEY_PROTECTOR: Final = "1.3.6.1.4.1.42.2.17.1.1"
 
 _Entry = tuple[bytes | None, tuple[Certificate, ...]]
-"""(the protected key or None, certificates)"""
+"""A pair of an encrypted key (None for a trusted certificate) and the entry's certificates."""
 
 
 def read_keys(content: bytes, password: str | None, key_password: str) -> list[KeyEntry]:
-    """All keys that have a certificate. Raises StoreError, DerError."""
+    """Return all keys that have a certificate. Raises `StoreError` or `DerError` on failure."""
     return [
         KeyEntry(pem.encode(b"PRIVATE KEY", _recover_key(protected, key_password)), chain)
         for protected, chain in _entries(content, password)
@@ -41,9 +41,10 @@ def read_keys(content: bytes, password: str | None, key_password: str) -> list[K
 
 
 def read_trusted(content: bytes, password: str | None) -> list[Certificate]:
-    """What Java trusts: the trusted entries, and each key's own certificate.
+    """Return the certificates that Java would trust: trusted entries and each key's certificate.
 
-    Without a `password` the store is not checked for changes. Raises StoreError, DerError.
+    Without a `password`, the integrity check is skipped. Raises `StoreError` or `DerError` on
+    failure.
     """
     return [chain[0] for _, chain in _entries(content, password) if chain]
 
@@ -83,7 +84,7 @@ def _digest(password: str, data: bytes) -> bytes:
 
 
 class _Reader:
-    """Reads a store from its beginning; raises StoreError at its end."""
+    """Reads the fields of a JKS file in order, and raises `StoreError` if the file is truncated."""
 
     def __init__(self, content: bytes) -> None:
         self._content = content
@@ -91,7 +92,7 @@ class _Reader:
 
     def entry(self, version: int) -> _Entry:
         tag = self.number(4)
-        self._sized(2)  # the alias
+        self._sized(2)  # Skip the alias.
         self.take(_DATE_BYTES)
         if tag == _TRUSTED_ENTRY:
             return None, (self._certificate(version),)
@@ -114,5 +115,5 @@ class _Reader:
 
     def _certificate(self, version: int) -> Certificate:
         if version == 2:
-            self._sized(2)  # "X.509"
+            self._sized(2)  # Skip the certificate type, "X.509".
         return read_certificate(self._sized(4))

@@ -1,7 +1,7 @@
-"""Keys and certificates as PEM (RFC 7468), from a file or from the value of a setting (KIP-651).
+"""Reads PEM keys and certificates (RFC 7468) from a file or from a setting's value (KIP-651).
 
-Blocks stand in any order, with any text between them. Their line breaks may be lost: a properties
-file joins continued lines.
+Blocks may appear in any order, with arbitrary text between them. Line breaks are optional, because
+properties files join continued lines.
 """
 
 import binascii
@@ -12,20 +12,24 @@ from typing import Final
 from minikafka.server.security.tls.certificate import Certificate, read_certificate
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
 
-# Single hyphens are in header lines. No possessive quantifier: before Python 3.11.5 they miss.
+# Header lines may contain single hyphens. Possessive quantifiers are avoided because they are buggy
+# before Python 3.11.5.
 _BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
-#: how OpenSSL's traditional format says that a key is encrypted (RFC 1421)
+#: OpenSSL's traditional format marks an encrypted key with these headers (RFC 1421).
 _ENCRYPTION: Final = re.compile(rb"\s*Proc-Type: 4,ENCRYPTED\s*(DEK-Info: [\w-]+,[0-9A-Fa-f]+)\s")
 _LINE_BYTES: Final = 48
 
 
 def is_pem(content: bytes) -> bool:
-    """Whether a block begins somewhere."""
+    """Return whether `content` contains the start of a PEM block."""
     return b"-----BEGIN " in content
 
 
 def read_keys(content: bytes) -> list[KeyEntry]:
-    """The one key, with all certificates as its chain. Raises StoreError, DerError."""
+    """Return the single private key in `content`, with all certificates as its chain.
+
+    Raises `StoreError` or `DerError` if the content is invalid.
+    """
     keys = [
         encode(label, der, headers)
         for label, headers, der in _blocks(content)
@@ -40,19 +44,19 @@ def read_keys(content: bytes) -> list[KeyEntry]:
 
 
 def read_trusted(content: bytes) -> list[Certificate]:
-    """All certificates. Raises StoreError, DerError."""
+    """Return all certificates in `content`. Raises `StoreError` or `DerError` if one is invalid."""
     return [read_certificate(der) for label, _, der in _blocks(content) if label == b"CERTIFICATE"]
 
 
 def encode(label: bytes, der: bytes, headers: bytes = b"") -> bytes:
-    """One block, as OpenSSL reads it."""
+    """Encode DER data as one PEM block that OpenSSL can read."""
     starts = range(0, len(der), _LINE_BYTES)
     lines = b"".join(binascii.b2a_base64(der[start : start + _LINE_BYTES]) for start in starts)
     return b"-----BEGIN %s-----\n%s%s-----END %s-----\n" % (label, headers, lines, label)
 
 
 def _blocks(content: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
-    """(label, header lines, DER) of each block."""
+    """Yield the label, header lines and DER data of each PEM block."""
     for label, body in _BLOCK.findall(content):
         headers = b""
         if encryption := _ENCRYPTION.match(body):

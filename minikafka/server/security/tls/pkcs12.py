@@ -1,6 +1,7 @@
-"""Stores in the format PKCS12 (RFC 7292), which keytool writes by default since Java 9.
+"""Reads PKCS12 stores (RFC 7292), which keytool has written by default since Java 9.
 
-The standard library has none of its ciphers: `cryptography` opens them, of the extra `security`.
+The standard library lacks the necessary ciphers, so this module needs `cryptography` from the
+`security` extra.
 """
 
 import warnings
@@ -14,31 +15,31 @@ _VERSION_3: Final = b"\x02\x01\x03"
 
 
 def is_pkcs12(content: bytes) -> bool:
-    """Whether it begins as one: a sequence, and in it the version."""
+    """Return whether `content` starts like a PKCS12 file, with a sequence and a version number."""
     return content.startswith(b"\x30") and _VERSION_3 in content[2:9]
 
 
 def read_keys(content: bytes, password: str | None) -> list[KeyEntry]:
-    """The first key, if there is one. Raises StoreError, DerError."""
+    """Return the store's first key, if it has one. Raises `StoreError` or `DerError` on failure."""
     entry, _ = _open(content, password)
     return [] if entry is None else [entry]
 
 
 def read_trusted(content: bytes, password: str | None) -> list[Certificate]:
-    """As with Java, the issuers of a key are not trusted for being its chain.
+    """Return the trusted certificates. As in Java, the issuers in a key's chain are excluded.
 
-    Raises StoreError, DerError.
+    Raises `StoreError` or `DerError` on failure.
     """
     entry, others = _open(content, password)
     if entry is None:
         return others
     for issuer in entry.chain[1:]:
-        others.remove(issuer)  # one that is trusted besides is there twice
+        others.remove(issuer)  # An issuer that is also a trusted entry appears twice.
     return [entry.chain[0], *others]
 
 
 def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[Certificate]]:
-    """The key, and all certificates but its own."""
+    """Return the store's key entry, if any, and all certificates except the key's own."""
     try:
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.serialization.pkcs12 import load_key_and_certificates
@@ -46,7 +47,8 @@ def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[C
         raise StoreError(f"it is PKCS12, which needs {install_hint('security')}") from None
     secret = None if password is None else password.encode(errors="replace")
     try:
-        with warnings.catch_warnings(action="ignore"):  # of BER, which BouncyCastle writes
+        # Ignore the warning about BER encoding, which BouncyCastle uses.
+        with warnings.catch_warnings(action="ignore"):
             key, own, rest = load_key_and_certificates(content, secret)
     except ValueError:
         raise StoreError(

@@ -1,9 +1,9 @@
-"""`ssl.principal.mapping.rules`: from the subject of a certificate to a user's name (KIP-371).
+"""Maps a certificate's subject to a user name with `ssl.principal.mapping.rules` (KIP-371).
 
     RULE:^CN=(.*?),OU=Services,.*$/$1/L, RULE:…, DEFAULT
 
-The first rule whose pattern matches the whole subject gives the name, in lower case after `L`, in
-upper case after `U`. `DEFAULT` takes the subject as it is.
+The first rule whose pattern matches the whole subject determines the name. A trailing `L` or `U`
+converts the name to lower or upper case. `DEFAULT` uses the subject unchanged.
 """
 
 import re
@@ -20,7 +20,7 @@ _REPLACEMENT_PART: Final = re.compile(r"\$([0-9]+)|\$\{(\w+)\}|\\(.)|(.)", re.DO
 
 
 class _Rule(NamedTuple):
-    """`replacement` has texts, and the numbers of groups."""
+    """One mapping rule. `replacement` consists of literal strings and group numbers."""
 
     pattern: re.Pattern[str]
     replacement: tuple[str | int, ...]
@@ -39,10 +39,10 @@ _DEFAULT: Final = _Rule(re.compile(".*", re.DOTALL), (0,), "")
 
 
 class SslPrincipalMapper:
-    """The rules of one listener."""
+    """Applies a listener's principal mapping rules to certificate subjects."""
 
     def __init__(self, rules: str) -> None:
-        """Raises SecurityConfigError, which shows the rule that is none."""
+        """Parse the rules. Raises `SecurityConfigError`, which quotes the first invalid rule."""
         self._rules: list[_Rule] = []
         rest = rules.lstrip(", \t\r\n")
         while rest:
@@ -59,7 +59,7 @@ class SslPrincipalMapper:
             rest = rest[found.end() :]
 
     def name_of(self, subject: str) -> str | None:
-        """None when no rule fits."""
+        """Return the user name for a certificate subject, or None if no rule matches."""
         for rule in self._rules:
             if rule.pattern.fullmatch(subject):
                 return rule.apply(subject)
@@ -82,7 +82,11 @@ def _rule(java_pattern: str, replacement: str, case: str) -> _Rule:
 
 
 def _reference(digits: str, group_count: int) -> list[str | int]:
-    """`$12` is group 12 if there is one, else group 1 and a "2", else it stands for itself."""
+    """Parse a group reference such as `$12`.
+
+    It means group 12 if that exists, otherwise group 1 followed by "2", and otherwise the literal
+    text.
+    """
     for length in range(len(digits), 0, -1):
         if int(digits[:length]) <= group_count:
             return [int(digits[:length]), digits[length:]]

@@ -1,7 +1,7 @@
-"""Reads the key store and the trust store of a listener, and hands them to OpenSSL.
+"""Reads a listener's key store and trust store, and loads them into OpenSSL.
 
-The content tells the format, whatever `ssl.keystore.type` says: Java, too, reads PKCS12 as "JKS",
-and keytool writes it into files that are called `.jks`. No key is ever written to a file.
+The format is detected from the content, regardless of `ssl.keystore.type`. Java also reads PKCS12
+files as "JKS", and keytool writes PKCS12 to files named `.jks`. Keys are never written to disk.
 """
 
 import os
@@ -23,8 +23,10 @@ _NO_FORMAT: Final = "it is neither JKS, PKCS12 nor PEM"
 
 
 class Stores(NamedTuple):
-    """`keys` is empty without a key store. So is `trusted` without a trust store: then the
-    system's authorities are trusted, as Java trusts its own.
+    """The keys and trusted certificates of a listener.
+
+    Each is empty if its store is not configured. Without a trust store, the system's CAs are
+    trusted, just as Java trusts its default CAs.
     """
 
     keys: tuple[KeyEntry, ...]
@@ -32,7 +34,7 @@ class Stores(NamedTuple):
 
 
 def read_stores(config: SslConfig) -> Stores:
-    """What the files and settings hold now. Raises SecurityConfigError."""
+    """Read the key store and the trust store. Raises `SecurityConfigError` if either is invalid."""
     _require_consistent(config)
     with _reading(config.keystore_name):
         keys = _read_keys(config)
@@ -41,21 +43,27 @@ def read_stores(config: SslConfig) -> Stores:
 
 
 def load_keys(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
-    """Of several keys of one algorithm the first is used. Raises SecurityConfigError."""
+    """Load the keys into `context`. If several keys share an algorithm, the first is used.
+
+    Raises `SecurityConfigError` if OpenSSL rejects a key.
+    """
     password = config.key_password or config.keystore_password or ""
     with _reading(config.keystore_name):
         for entry in reversed(stores.keys):
             chain = b"".join(pem.encode(b"CERTIFICATE", each.der) for each in entry.chain)
             with _as_path(chain) as chain_path, _as_path(entry.key_pem) as key_path:
                 try:
-                    # Without a password OpenSSL would ask for one at the terminal.
+                    # Always pass a password, or OpenSSL would prompt for one on the terminal.
                     context.load_cert_chain(chain_path, key_path, password)
                 except (OSError, ValueError) as error:
                     raise StoreError(_why_not_loaded(entry, error)) from None
 
 
 def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> None:
-    """As with Java, every certificate is an anchor, root or not. Raises SecurityConfigError."""
+    """Load the trusted certificates into `context`. Raises `SecurityConfigError` on failure.
+
+    As in Java, every certificate is a trust anchor, even if it is not a root.
+    """
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     with _reading(config.truststore_name):
         if stores.trusted:
@@ -126,11 +134,14 @@ def _read_trusted(config: SslConfig) -> list[Certificate]:
 
 
 def _read_file(path: str) -> bytes:
-    """A running broker is told paths by its clients: a pipe or a device must not hold it up."""
-    status = os.stat(path)  # noqa: PTH116  # importing pathlib costs 4 ms of a start
+    """Read a store file, rejecting pipes, devices and very large files.
+
+    Clients can set the path at run time, and reading such a file could block the broker.
+    """
+    status = os.stat(path)  # noqa: PTH116  # Importing pathlib would add 4 ms to startup.
     if not stat.S_ISREG(status.st_mode) or status.st_size > _STORE_MAX_BYTES:
         raise StoreError(f"it is not a file of at most {_STORE_MAX_BYTES >> 20} MiB")
-    with open(path, "rb") as file:  # noqa: PTH123  # the same
+    with open(path, "rb") as file:  # noqa: PTH123  # As above.
         return file.read(_STORE_MAX_BYTES)
 
 
@@ -142,13 +153,13 @@ def _reading(name: str) -> Iterator[None]:
         raise SecurityConfigError(f"{name}: it is damaged: {error}") from None
     except OSError as error:
         raise SecurityConfigError(f"{name}: {error.strerror}") from None
-    except ValueError as error:  # a StoreError, or what is no path
+    except ValueError as error:  # This is a StoreError or an invalid path.
         raise SecurityConfigError(f"{name}: {error}") from None
 
 
 @contextmanager
 def _as_path(content: bytes) -> Iterator[str]:
-    """`ssl` takes keys only by their path: this one is a pipe's, whose content is in memory."""
+    """Provide `content` as the path of an in-memory pipe, because `ssl` loads keys only by path."""
     reading, writing = os.pipe()
     try:
         with os.fdopen(writing, "wb", buffering=0) as pipe:
@@ -161,7 +172,10 @@ def _as_path(content: bytes) -> Iterator[str]:
 
 
 def _why_not_loaded(entry: KeyEntry, error: Exception) -> str:
-    """Of a key from a pipe `ssl` reports no more than that it could not seek."""
+    """Return the likely reason why OpenSSL rejected a key.
+
+    For a key read from a pipe, `ssl` often reports only a failed seek.
+    """
     if reason := getattr(error, "reason", None):
         return f"OpenSSL refuses it: {reason}"
     mismatch = f"its key does not belong to its first certificate, {entry.chain[0].subject}"

@@ -1,4 +1,4 @@
-"""Versions of TLS and cipher suites, from Java's names (which are IANA's) to OpenSSL's."""
+"""Translates TLS versions and cipher suites from Java's (IANA) names to OpenSSL's names."""
 
 import re
 import ssl
@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from minikafka.server.security.errors import SecurityConfigError
 
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
-#: old files name them; Java takes the names and speaks none of them
+#: Old configuration files list these versions. Java accepts the names but never uses them.
 _DISABLED_VERSIONS: Final = frozenset({"SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"})
 
 _OF_TLS_13: Final = frozenset(
@@ -30,7 +30,7 @@ _FORWARD_SECRET: Final = {
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA": "ECDHE-ECDSA-AES128-SHA",
     "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA": "ECDHE-RSA-AES128-SHA",
 }
-"""The default, in Java's order of preference."""
+"""The default TLS 1.2 cipher suites, in Java's order of preference."""
 _OF_TLS_12: Final = _FORWARD_SECRET | {
     "TLS_RSA_WITH_AES_256_GCM_SHA384": "AES256-GCM-SHA384",
     "TLS_RSA_WITH_AES_128_GCM_SHA256": "AES128-GCM-SHA256",
@@ -40,27 +40,31 @@ _OF_TLS_12: Final = _FORWARD_SECRET | {
     "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
 }
 _JAVAS_FORM: Final = re.compile(r"(TLS|SSL)_\w+_WITH_\w+|TLS_EMPTY_RENEGOTIATION_INFO_SCSV")
-#: keys from 1024 bits on, as Java takes them
+#: This level allows keys of 1024 bits and more, as Java does.
 _SECURITY_LEVEL: Final = "@SECLEVEL=1"
 
 
 class Suites(NamedTuple):
-    """What is offered. `remarks` tell the operator where that is not what the settings name."""
+    """The TLS versions and cipher suites to offer.
+
+    `remarks` holds warnings about any differences from the configured lists.
+    """
 
     versions: tuple[ssl.TLSVersion, ...]
     of_tls_12: tuple[str, ...]
     remarks: tuple[str, ...]
 
     def restrict(self, context: ssl.SSLContext) -> None:
-        """Let the context offer nothing else."""
+        """Restrict `context` to these TLS versions and cipher suites."""
         context.minimum_version, context.maximum_version = min(self.versions), max(self.versions)
         context.set_ciphers(":".join((*(self.of_tls_12 or ["HIGH"]), _SECURITY_LEVEL)))
 
 
 def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
-    """From `ssl.enabled.protocols` and `ssl.cipher.suites`; an empty list is the default.
+    """Resolve `ssl.enabled.protocols` and `ssl.cipher.suites`. An empty list means the defaults.
 
-    A version for which no suite is named is not offered. Raises SecurityConfigError.
+    A TLS version is disabled if none of its suites is listed. Raises `SecurityConfigError` for an
+    invalid name or if no version remains.
     """
     for name in protocols:
         if name not in _VERSIONS and name not in _DISABLED_VERSIONS:
