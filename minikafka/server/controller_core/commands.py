@@ -132,10 +132,13 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
 def require_rights(request: Message, caller: Caller) -> None:
     """Raise `CLUSTER_AUTHORIZATION_FAILED` if `caller` lacks a permission the command needs."""
     command = COMMANDS[ApiKey(request.api_key)]
-    assert command.needs is not None or command.checks, "a command must state its rights"
+    assert command.needs is not None or command.checks, "a command must declare its permissions"
     for right in command.needs or ():
         if caller.denial(right):
-            raise KafkaError(right.denial, f"This takes {right.operation.name} on the cluster.")
+            raise KafkaError(
+                right.denial,
+                f"This request requires the {right.operation.name} permission on the cluster.",
+            )
 
 
 def timeout_ms(request: Message) -> int | None:

@@ -147,7 +147,7 @@ def _check(
     if name == METADATA_VERSION and wanted < current:
         _check_metadata_downgrade(current, wanted, upgrade_type)
     if name == ELIGIBLE_LEADER_REPLICAS and wanted and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
-        raise _UpdateRefused(update, f"It needs {METADATA_VERSION} {FEATURE_4_0_IV1}.")
+        raise _UpdateRefused(update, f"It requires {METADATA_VERSION} {FEATURE_4_0_IV1} or higher.")
 
 
 def _not_supported(state: ControllerState, name: str, level: int) -> str | None:

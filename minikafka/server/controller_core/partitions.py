@@ -89,9 +89,10 @@ def _more_partitions(
     if topic.name in INTERNAL_TOPICS:
         # Internal topics cannot grow (ADR 15).
         raise _invalid_count(
-            f"{topic.name} keeps its {present} partition(s): they tell where each group or "
-            "transaction is stored, and with more of them nothing stored so far would be found. "
-            f"{INTERNAL_TOPICS[topic.name]} sets their number before the topic is created."
+            f"Cannot add partitions to {topic.name}: its {present} partition(s) determine where "
+            "each group or "
+            "transaction is stored, so existing data would no longer be found. "
+            f"Set {INTERNAL_TOPICS[topic.name]} before the topic is created."
         )
     additional = wanted.count - present
     assignments = wanted.assignments
@@ -191,7 +192,7 @@ def _invalid_count(text: str) -> KafkaError:
 def _new_partition(state: ControllerState, replicas: Sequence[int]) -> PartitionImage:
     """Return a new partition whose ISR contains all active replicas, led by the first of them."""
     isr = [replica for replica in replicas if state.is_active(replica)]
-    assert isr, "a replica that is up was asked for"
+    assert isr, "a new partition needs an active replica"
     return PartitionImage(
         replicas=list(replicas),
         directories=[choose_directory(state, replica) for replica in replicas],

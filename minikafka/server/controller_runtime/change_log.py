@@ -81,8 +81,8 @@ def periodic_cause(records: Sequence[Any]) -> str:
     """Return the log text that explains why a periodic task produced `records`."""
     for record in records:
         if record.api_key == types.BROKER_REGISTRATION_CHANGE:
-            return f"broker {record.broker_id} has timed out (broker.session.timeout.ms)"
-    return "by the controller's periodic check"
+            return f"the session of broker {record.broker_id} timed out (broker.session.timeout.ms)"
+    return "triggered by the controller's periodic check"
 
 
 def _new_partitions(
@@ -94,12 +94,17 @@ def _new_partitions(
         by_topic[partition.topic_id].append(partition)
     for topic_id, added in by_topic.items():
         if topic_id in created:
-            line = "topic %s is created with %d partitions, replication factor %d"
+            line = "created topic %s with %d partitions, replication factor %d"
             yield line, created[topic_id], len(added), len(added[0].replicas)
         else:
             topic = image.topics_by_id[topic_id]
             count = len(topic.partitions)
-            yield "topic %s grows from %d to %d partitions", topic.name, count, count + len(added)
+            yield (
+                "expanded topic %s from %d to %d partitions",
+                topic.name,
+                count,
+                count + len(added),
+            )
 
 
 def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
@@ -115,7 +120,7 @@ def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
             change = f"{key}={record.value}" + ("" if before is None else f" (was {before})")
         changes[resource].append(change)
     for (kind, name), changed in changes.items():
-        line = "configs of %s %s are changed: %s"
+        line = "changed configs of %s %s: %s"
         yield line, _RESOURCES.get(kind, kind), name or "<default>", ", ".join(changed)
 
 
@@ -129,8 +134,9 @@ def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator
             yield "partition %s-%d: %s", topic.name, record.partition_id, changes
     if others := told[PARTITIONS_NAMED:]:
         yield (
-            "%d more partitions change: %d get a leader, %d of them unclean, %d have none, "
-            "%d get another ISR",
+            "%d more partitions changed: %d with a new leader (%d by unclean election), %d "
+            "without a leader, "
+            "%d with a new ISR",
             len(others),
             sum(each.leader >= 0 for each in others),
             sum(each.leader_recovery_state == _UNCLEAN for each in others),
@@ -150,26 +156,26 @@ def _differences(before: PartitionImage, record: Any) -> Iterator[str]:
         )
         yield f"leader {old} -> {new} in epoch {before.leader_epoch + 1}"
     if record.leader_recovery_state == _UNCLEAN:
-        yield "by an unclean election, which may lose records"
+        yield "unclean leader election (records may be lost)"
     if record.isr is not None:
         yield f"ISR {before.isr} -> {record.isr}"
     if record.replicas is not None:
         yield f"replicas {before.replicas} -> {record.replicas}"
     if record.removing_replicas:
-        yield f"to be removed {record.removing_replicas}"
+        yield f"removing replicas {record.removing_replicas}"
 
 
 def _other(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.REMOVE_TOPIC:
             topic = image.topics_by_id[record.topic_id]
-            return "topic %s is deleted with its %d partitions", topic.name, len(topic.partitions)
+            return "deleted topic %s with %d partitions", topic.name, len(topic.partitions)
         case types.FEATURE_LEVEL:
-            return "feature %s is set to level %d", record.name, record.feature_level
+            return "set feature %s to level %d", record.name, record.feature_level
         case types.CLIENT_QUOTA:
             entity = (f"{e.entity_type}={e.entity_name or '<default>'}" for e in record.entity)
             value = "none" if record.remove else record.value
-            return "quota %s of %s is set to %s", record.key, ",".join(entity), value
+            return "set quota %s of %s to %s", record.key, ",".join(entity), value
         case _:
             return _of_brokers(record) or _of_rights(image, record)
 
@@ -177,7 +183,7 @@ def _other(image: MetadataImage, record: Any) -> Line | None:
 def _of_brokers(record: Any) -> Line | None:
     match record.api_key:
         case types.REGISTER_BROKER:
-            return "broker %d is registered in epoch %d", record.broker_id, record.broker_epoch
+            return "broker %d is registered with epoch %d", record.broker_id, record.broker_epoch
         case types.UNREGISTER_BROKER:
             return "broker %d is unregistered", record.broker_id
         case types.BROKER_REGISTRATION_CHANGE if record.fenced:
@@ -187,7 +193,7 @@ def _of_brokers(record: Any) -> Line | None:
                 "fenced" if record.fenced > 0 else "unfenced",
             )
         case types.BROKER_REGISTRATION_CHANGE if record.in_controlled_shutdown:
-            return "broker %d begins a controlled shutdown", record.broker_id
+            return "broker %d started a controlled shutdown", record.broker_id
         case _:
             return None
 
@@ -195,18 +201,20 @@ def _of_brokers(record: Any) -> Line | None:
 def _of_rights(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.ACCESS_CONTROL_ENTRY:
-            return "ACL is created: %s", _acl(record)
+            return "created ACL: %s", _acl(record)
         case types.REMOVE_ACCESS_CONTROL_ENTRY:
-            return "ACL is deleted: %s", _acl(image.acls[record.id])
+            return "deleted ACL: %s", _acl(image.acls[record.id])
         case types.USER_SCRAM_CREDENTIAL | types.REMOVE_USER_SCRAM_CREDENTIAL:
             what = "set" if record.api_key == types.USER_SCRAM_CREDENTIAL else "deleted"
             mechanism = SCRAM_BY_NUMBER[record.mechanism].name
-            return "the %s credential of user %s is %s", mechanism, record.name, what
+            return "the %s credential of user %s was %s", mechanism, record.name, what
         case types.DELEGATION_TOKEN:
             what = "renewed" if record.token_id in image.delegation_tokens else "created"
-            return "a delegation token of %s is %s", record.owner, what
+            return "a delegation token of %s was %s", record.owner, what
         case types.REMOVE_DELEGATION_TOKEN:
-            return "a delegation token of %s ends", image.delegation_tokens[record.token_id].owner
+            return "removed a delegation token of %s", image.delegation_tokens[
+                record.token_id
+            ].owner
         case _:
             return None
 

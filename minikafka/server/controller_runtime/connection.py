@@ -34,7 +34,9 @@ class ControllerConnection:
         self._channel: Channel | None = None
         self._connector = Connector(quorum.channel_builder.open)
         self._is_closed = False
-        quorum.on_leader_change(lambda leader_id, epoch: self._disconnect("another one leads"))
+        quorum.on_leader_change(
+            lambda leader_id, epoch: self._disconnect("the active controller changed")
+        )
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
         """Send `request` and return the response, in the highest common version up to `version`."""
@@ -58,7 +60,7 @@ class ControllerConnection:
     def close(self) -> None:
         """Close the connection, and fail all pending and future requests."""
         self._is_closed = True
-        self._disconnect("this node stops")
+        self._disconnect("this node is shutting down")
 
     def _disconnect(self, reason: str) -> None:
         self._connector.cancel(reason)

@@ -104,11 +104,13 @@ class BrokerLiveness:
 
     def _reached(self, watch: _Watch) -> None:
         if self.dead_brokers.pop(watch.broker_id, None) is not None:
-            _LOG.info("broker %d (epoch %d) is back", watch.broker_id, watch.epoch)
+            _LOG.info("broker %d (epoch %d) is reachable again", watch.broker_id, watch.epoch)
 
     def _refused(self, watch: _Watch) -> None:
         _LOG.info(
-            "broker %d (epoch %d) is dead: its listener refuses", watch.broker_id, watch.epoch
+            "broker %d (epoch %d) is dead: its listener refuses connections",
+            watch.broker_id,
+            watch.epoch,
         )
         self.dead_brokers[watch.broker_id] = watch.epoch
         self._on_dead(watch.broker_id, watch.epoch)

@@ -94,12 +94,13 @@ class QuorumController:
         try:
             bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
             self._append(
-                self._controller.activate(bootstrap, self._now_ms()), "by the first controller"
+                self._controller.activate(bootstrap, self._now_ms()),
+                "written during cluster bootstrap",
             )
         except (KafkaError, OSError, StorageError) as error:
             self._scope.spawn(fail_with(error), ACTIVATE_TASK)
             return
-        _LOG.info("active controller in epoch %d", epoch)
+        _LOG.info("became the active controller in epoch %d", epoch)
         self._is_active = True
         self._activation_offset = self._quorum.log_end_offset - 1
         for broker_id, broker_epoch in self.dead_brokers.items():
@@ -117,7 +118,7 @@ class QuorumController:
         """Fence a broker whose process has exited, if this controller is active."""
         if self._is_active:
             decision = self._controller.fence_dead_broker(broker_id, broker_epoch)
-            self._try_append(decision, f"the process of broker {broker_id} has ended")
+            self._try_append(decision, f"the process of broker {broker_id} has exited")
 
     async def _run_periodic_tasks(self) -> None:
         controller = self._controller
@@ -149,7 +150,9 @@ class QuorumController:
             if decision.records:
                 self._append(decision, cause)
         except KafkaError as error:
-            _LOG.warning("the periodic tasks are put off: %s", error)
+            _LOG.warning(
+                "the controller failed to write a background change and will retry: %s", error
+            )
             return False
         return True
 

@@ -65,5 +65,5 @@ async def register_controller(
                 return  # The channel returns this error once it is closed.
             if error.code not in _TRY_AGAIN:
                 raise
-            _LOG.info("this controller is not registered yet: %s", error)
+            _LOG.info("failed to register this controller, retrying: %s", error)
         await asyncio.sleep(_RETRY_S)

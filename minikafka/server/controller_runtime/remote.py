@@ -95,12 +95,16 @@ class RemoteController:
         answer = await self._others.call(envelope, EnvelopeResponse, 0)
         if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             # This node lacks the permission, so the client should not get an authorization error.
-            _LOG.error("%s was not forwarded: this node lacks CLUSTER_ACTION", key.name)
+            _LOG.error(
+                "failed to forward %s to the controller: this node lacks the CLUSTER_ACTION "
+                "permission",
+                key.name,
+            )
             raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
         if answer.error_code:
             raise KafkaError(error_code(answer.error_code))
         inside = answer.response_data
-        assert inside is not None, "an envelope without an error has an answer"
+        assert inside is not None, "a successful Envelope response must contain data"
         _, position = decode(ResponseHeader, response_header_version(key, version), inside)
         return decode(response_class(key), version, inside, position)[0]
 

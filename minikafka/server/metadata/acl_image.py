@@ -53,7 +53,7 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
         return made
 
     def add(self, acl: AccessControlEntryRecord) -> None:
-        assert acl.id not in self._by_id, "the controller gives every ACL a new id"
+        assert acl.id not in self._by_id, "ACL ids must be unique"
         self._by_id[acl.id] = acl
         of_pattern = self._by_pattern.setdefault(_pattern_of(acl), {})
         of_pattern.setdefault(acl.principal, []).append(acl)

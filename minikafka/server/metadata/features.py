@@ -59,7 +59,7 @@ def require_feature(finalized: Mapping[str, int], name: str) -> None:
     if not finalized.get(name):
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,
-            f"The feature {name} is off in this cluster. To turn it on: "
+            f"The feature {name} is disabled in this cluster. To enable it, run: "
             f"minikafka cluster features --upgrade {name}=1",
         )
 

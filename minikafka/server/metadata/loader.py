@@ -54,7 +54,7 @@ class MetadataLoader:
         If `delta` is given, the changes are added to it. The image's offset also advances inside a
         transaction.
         """
-        assert last_offset > self.image.offset, "every record is replayed once, in order"
+        assert last_offset > self.image.offset, "records must be replayed once and in order"
         offset = self.image.offset
         for record in records:
             offset += 1

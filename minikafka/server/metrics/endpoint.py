@@ -54,7 +54,10 @@ class MetricsEndpoint:
             text = f"cannot listen on {host}:{port} (minikafka.metrics.port): {error}"
             raise ListenError(text) from error
         self.address = "METRICS", host, self._server.port
-        _LOG.info("/metrics, /livez and /readyz, without a login, on %s:%d", *self.address[1:])
+        _LOG.info(
+            "serving /metrics, /livez and /readyz without authentication on %s:%d",
+            *self.address[1:],
+        )
 
     def close(self) -> None:
         """Stop the HTTP server. Calling this method again has no effect."""
@@ -69,11 +72,16 @@ class MetricsEndpoint:
             status = HTTPStatus.OK if is_well else HTTPStatus.SERVICE_UNAVAILABLE
             await send(text_response(status, obstacle or "ok"))
         else:
-            await send(text_response(HTTPStatus.NOT_FOUND, "there are /metrics, /livez, /readyz"))
+            await send(
+                text_response(
+                    HTTPStatus.NOT_FOUND,
+                    "not found; the available paths are /metrics, /livez and /readyz",
+                )
+            )
 
     async def _send_metrics(self, send: Send) -> None:
         if self._scrape_count >= SCRAPES_MAX:
-            await send(text_response(HTTPStatus.SERVICE_UNAVAILABLE, "too many scrapes at once"))
+            await send(text_response(HTTPStatus.SERVICE_UNAVAILABLE, "too many concurrent scrapes"))
             return
         self._scrape_count += 1
         try:
@@ -93,7 +101,7 @@ class MetricsEndpoint:
             async with asyncio.timeout(_LOOP_TIMEOUT_S):
                 return True, await self._server.in_node_loop(self._obstacle())
         except TimeoutError:
-            return False, f"its event loop has not answered in {_LOOP_TIMEOUT_S:g} s"
+            return False, f"the node's event loop did not respond within {_LOOP_TIMEOUT_S:g} s"
 
     async def _obstacle(self) -> str | None:
         """Return the reason why a running node is not ready, or None if it is ready.
@@ -102,10 +110,10 @@ class MetricsEndpoint:
         and otherwise all nodes would be taken out of service at the same time.
         """
         quorum = self._status.quorum
-        assert quorum is not None, "it has started"
+        assert quorum is not None, "a running node must have a quorum"
         if not quorum.has_caught_up():
-            return "waits for a leader of the quorum, and its metadata"
+            return "waiting for a leader of the quorum and for the cluster metadata"
         registered = quorum.image.brokers.get(self._settings.node_id)
         if self._settings.is_broker and (registered is None or registered.fenced):
-            return "the controller has fenced it"
+            return "the controller has fenced this broker"
         return None

@@ -190,7 +190,7 @@ class PartitionOffsets:
     def _warn_of_denial(self) -> None:
         if not self._was_denied:
             _LOG.warning(
-                "the lag of groups is incomplete: this broker's principal on the inter-broker "
-                "listener must be in super.users, or have DESCRIBE on the topics"
+                "consumer lag metrics are incomplete: this broker's principal on the inter-broker "
+                "listener must be in super.users, or have the DESCRIBE permission on the topics"
             )
         self._was_denied = True

@@ -19,14 +19,14 @@ class Phase(Enum):
     `broker_state` is Kafka's BrokerState value, and `text` describes the phase to the operator.
     """
 
-    FINDING_CLUSTER = 1, "starting: asks the quorum for the id of the cluster"
-    OPENING = 1, "starting: opens its directories and the metadata log"
-    REGISTERING = 1, "starting: waits for a controller to register it"
-    RECOVERING = 2, "starting: loads and recovers the logs of its partitions"
-    UNFENCING = 2, "starting: waits for the controller to unfence it"
+    FINDING_CLUSTER = 1, "starting: requesting the cluster id from the controllers"
+    OPENING = 1, "starting: opening the log directories and the metadata log"
+    REGISTERING = 1, "starting: waiting for a controller to register this broker"
+    RECOVERING = 2, "starting: loading and recovering partition logs"
+    UNFENCING = 2, "starting: waiting for the controller to unfence this broker"
     RUNNING = 3, "running"
-    HANDING_OVER = 6, "stopping: hands its partitions over"
-    CLOSING = 7, "stopping: closes connections and logs"
+    HANDING_OVER = 6, "stopping: controlled shutdown in progress"
+    CLOSING = 7, "stopping: closing connections and logs"
 
     def __init__(self, broker_state: int, text: str) -> None:
         self.broker_state = broker_state

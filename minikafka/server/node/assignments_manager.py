@@ -81,7 +81,10 @@ class AssignmentsManager:
                 try:
                     await self._controller.handle(request, 0, None)
                 except KafkaError as error:
-                    _LOG.warning("the directories of replicas are not assigned yet: %s", error)
+                    _LOG.warning(
+                        "failed to report replica directories to the controller, retrying: %s",
+                        error,
+                    )
                 await asyncio.sleep(_PAUSE_S)
 
     def _started(self, partition: Partition) -> None:

@@ -43,15 +43,15 @@ def banner(
     The banner has at most ten lines.
     """
     places = ", ".join(f"{shown(host)}:{port}" for _, host, port in addresses)
-    kept = "a temporary directory, gone at the end" if temporary else ", ".join(log_dirs)
+    kept = "a temporary directory (deleted on exit)" if temporary else ", ".join(log_dirs)
     does = f"listens on {places}" if addresses else "runs as a controller"
-    lines = [f"minikafka {does}; data in {kept}. Ctrl-C stops it."]
+    lines = [f"minikafka {does}; data in {kept}. Press Ctrl-C to stop."]
     if metrics is not None:
-        lines.append(f"Its metrics are at http://{metrics}/metrics.")
+        lines.append(f"Metrics are available at http://{metrics}/metrics.")
     if addresses:
         _, host, port = addresses[0]
         at = f"{shown(host)}:{port}"
-        lines += [f"Its controller listens on {shown(h)}:{p}." for _, h, p in controllers[:1]]
+        lines += [f"The controller listens on {shown(h)}:{p}." for _, h, p in controllers[:1]]
         examples = [
             "",
             "kcat     echo hello | kcat -b AT -t greetings -P && kcat -b AT -t greetings -C -e",

@@ -181,7 +181,7 @@ class Broker:
             raise StartError(str(error)) from error
         except OSError as error:
             await self._close()
-            raise StartError(f"cannot start: {error}") from error
+            raise StartError(f"failed to start: {error}") from error
 
     async def _start(self) -> None:
         settings = self._settings
@@ -189,7 +189,7 @@ class Broker:
         quorum, channel = await self._start_quorum(storage)
         self.status.quorum = quorum
         if settings.is_broker:
-            assert self._log_directories is not None, "opened with the storage"
+            assert self._log_directories is not None, "the log directories must be open"
             server = self._server = BrokerServer(
                 settings=settings,
                 security=self._security,

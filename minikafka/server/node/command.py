@@ -37,12 +37,14 @@ def run_command(words: Sequence[str]) -> int:
     try:
         line = parse_command_line(words)
     except UsageError as error:
-        return _usage_error(f"{error} (--help tells more)")
+        return _usage_error(f"{error} (see --help)")
     if line.help or line.version:
         sys.stdout.write(HELP if line.help else f"minikafka {__version__}\n")
         return 0
     if not __debug__:
-        return _usage_error("does not run under python -O: its rules are assertions")
+        return _usage_error(
+            "cannot run under python -O, because the broker's safety checks are assertions"
+        )
     with ExitStack() as until_the_end:
         try:
             loaded = _load(line)
@@ -120,11 +122,11 @@ def _temporary_directory(until_the_end: ExitStack) -> str:
 def _warn_of_unknown(loaded: Loaded) -> None:
     for key, meant in loaded.unknown:
         if is_removed(key):
-            _LOG.warning("%s: ignored, Kafka 4 has no such setting any more", key)
+            _LOG.warning("ignoring setting %s, which was removed in Kafka 4", key)
         elif meant is not None:
-            _LOG.warning("%s: ignored, there is no such setting; %s, perhaps?", key, meant)
+            _LOG.warning("ignoring unknown setting %s; did you mean %s?", key, meant)
         else:
-            _LOG.warning("%s: ignored, there is no such setting", key)
+            _LOG.warning("ignoring unknown setting %s", key)
 
 
 def _warn_of_open_references(loaded: Loaded) -> None:
@@ -133,10 +135,12 @@ def _warn_of_open_references(loaded: Loaded) -> None:
     for key, value in loaded.values.items():
         if "${" in value and key not in loaded.references:
             # Do not log the value, because it may be a password that contains "${".
-            _LOG.warning("%s: ${…} is taken literally, no provider has such a value", key)
+            _LOG.warning(
+                "%s: no config provider resolves ${…}, so the value is used literally", key
+            )
 
 
 def _warn_of_what_has_no_effect(settings: BrokerSettings) -> None:
     keys = settings.without_effect()
     if keys:
-        _LOG.warning("without effect in this version: %s", ", ".join(keys))
+        _LOG.warning("these settings have no effect in this version: %s", ", ".join(keys))

@@ -6,27 +6,29 @@ from typing import Final
 HELP: Final = """\
 usage: minikafka-broker [server.properties] [options]
 
-A Kafka broker (and controller). Takes Apache Kafka's server.properties as it is; without one it is
-a cluster of its own on port 9092 with its data in ./data.
+Run a Kafka broker and controller. Apache Kafka's server.properties works unchanged. Without a
+file, the broker runs as a single-node cluster on port 9092 and stores its data in ./data.
 
-  --override KEY=VALUE   a setting over those of file and environment; may be repeated
-  --cluster-id ID        the cluster that an empty data directory is formatted for
-  --dev                  for trying things out: 127.0.0.1:9092, internal topics of one partition
-                         and one replica, no rebalance delay, data in a temporary directory
-  --port PORT            listen on this port instead of 9092; 0: a free one (without a file only);
-                         the controller takes a free port besides
-  --metrics-port PORT    serve /metrics, /livez and /readyz there, without a login; 0: a free one
-  --banner               say on stdout where clients connect, also when it is no terminal
-  --json                 say it as one line of JSON, when ready; the default with --dev or
-                         --port 0 if stdout is no terminal
-  --log-format FORMAT    of the log on stderr: text, or json with one object on each line
-  --exit-with-parent     stop when the process that has started it ends; the default with temporary
-                         data, unless started in the background or with --no-exit-with-parent
+  --override KEY=VALUE   override a setting from the file or the environment; can be repeated
+  --cluster-id ID        the cluster id with which to format an empty data directory
+  --dev                  development mode: listen on 127.0.0.1:9092, use a temporary directory,
+                         no rebalance delay, and one partition and replica per internal topic
+  --port PORT            listen on PORT instead of 9092, or on a free port if 0; not allowed with
+                         a file; the controller listens on an additional free port
+  --metrics-port PORT    serve /metrics, /livez and /readyz on PORT without authentication;
+                         0 picks a free port
+  --banner               print the startup banner even if stdout is not a terminal
+  --json                 print the addresses as one line of JSON when ready; this is the default
+                         with --dev or --port 0 if stdout is not a terminal
+  --log-format FORMAT    the format of the log on stderr: text, or json (one object per line)
+  --exit-with-parent     shut down when the parent process exits; this is the default with
+                         temporary data, except in a background job or with --no-exit-with-parent
   --version, --help
 
-Settings also come from the environment: KAFKA_LOG_RETENTION_MS=1000 is log.retention.ms=1000.
-Ends with 0 after SIGTERM, SIGINT or SIGHUP, 1 when it cannot start or a disk fails, 2 on a wrong
-setting; a second SIGTERM or SIGINT ends it at once with 128 + its number.
+Environment variables also set settings: KAFKA_LOG_RETENTION_MS=1000 means log.retention.ms=1000.
+SIGTERM, SIGINT and SIGHUP start a graceful shutdown. A second SIGTERM or SIGINT exits immediately.
+Exit status: 0 after a graceful shutdown, 1 if the broker fails to start or a disk fails, 2 for an
+invalid argument or setting, and 128 plus the signal number after a second signal.
 """
 
 
@@ -80,17 +82,21 @@ def parse_command_line(words: Sequence[str]) -> CommandLine:
         elif option in ("--override", "--cluster-id", "--log-format", "--port", "--metrics-port"):
             if not equals:
                 if not rest:
-                    raise UsageError(f"{option} wants a value")
+                    raise UsageError(f"{option} requires a value")
                 value = rest.pop()
             _take(line, option, value)
         elif word.startswith("-"):
             raise UsageError(f"unknown option {word}")
         elif line.file is not None:
-            raise UsageError(f"one file at most, not both {line.file} and {word}")
+            raise UsageError(
+                f"expected at most one configuration file, but got {line.file} and {word}"
+            )
         else:
             line.file = word
     if line.port is not None and line.file is not None:
-        raise UsageError("--port does not go with a file: use --override listeners=…")
+        raise UsageError(
+            "--port cannot be used with a configuration file; use --override listeners=…"
+        )
     return line
 
 
@@ -102,7 +108,7 @@ def _take(line: CommandLine, option: str, value: str) -> None:
     elif option == "--cluster-id":
         line.cluster_id = value
     elif not value.isdecimal() or int(value) > 65535:
-        raise UsageError(f"{option} wants a number up to 65535, not {value}")
+        raise UsageError(f"{option} must be a number from 0 to 65535, not {value}")
     elif option == "--port":
         line.port = value
     else:

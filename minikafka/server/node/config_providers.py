@@ -71,7 +71,8 @@ def _provider(name: str, values: Mapping[str, str], environ: Mapping[str, str]) 
 
     def unavailable(path: str, wanted: str) -> str | None:
         allowed = (
-            "Java classes cannot be loaded; there are EnvVar-, File- and DirectoryConfigProvider"
+            "Java classes cannot be loaded; use EnvVarConfigProvider, FileConfigProvider or "
+            "DirectoryConfigProvider"
         )
         raise SettingError(key, class_name, allowed)
 
@@ -82,11 +83,13 @@ def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]
     try:
         pattern = re.compile(values.get(key, ".*"))
     except re.error as error:
-        raise SettingError(key, values[key], f"no regular expression: {error}") from None
+        raise SettingError(key, values[key], f"invalid regular expression: {error}") from None
 
     def variable(path: str, wanted: str) -> str | None:
         if path:
-            text = f"${{…:{path}:{wanted}}}: an environment variable has no path"
+            text = (
+                f"${{…:{path}:{wanted}}}: a reference to an environment variable cannot have a path"
+            )
             raise SettingError(key, path, "no path", text)
         return environ.get(wanted) if pattern.fullmatch(wanted) else None
 

@@ -44,7 +44,7 @@ def parse_overrides(overrides: Iterable[str]) -> dict[str, str]:
     for override in overrides:
         key, equals, value = override.partition("=")
         if not equals or not key.strip():
-            raise PropertiesError(f"--override wants key=value, not {override!r}")
+            raise PropertiesError(f"--override must have the form key=value, not {override!r}")
         values[key.strip()] = value
     return values
 
@@ -82,7 +82,9 @@ def load_file(path: str, environ: Mapping[str, str]) -> Loaded:
 
 def _require_settings(given: Mapping[str, str]) -> None:
     if not given:
-        raise PropertiesError("the file sets nothing; to start on defaults, name no file")
+        raise PropertiesError(
+            "the configuration file contains no settings; omit the file to start with the defaults"
+        )
 
 
 def _without_references(

@@ -50,5 +50,8 @@ class DynamicBrokerConfig:
         found = settings_in_effect(self._own, *configs)
         self._last = configs, found.settings
         if found.ignored:
-            logger.error("altered settings that this node ignores: %s", ", ".join(found.ignored))
+            logger.error(
+                "this node cannot apply these dynamic configs and ignores them: %s",
+                ", ".join(found.ignored),
+            )
         return found.settings

@@ -76,7 +76,7 @@ class DynamicListeners:
             listeners.close_port(name, port)
         for name in removed:
             listeners.remove(name)
-            logger.info("the listener %s is closed", name)
+            logger.info("closed listener %s", name)
 
     async def _open(self, listener: Listener) -> list[tuple[str, int]]:
         """Open `listener`, and return its previous ports, which the caller must close later."""
@@ -93,5 +93,5 @@ class DynamicListeners:
             if former is not None and not ports:
                 await listeners.open(former)
             return []
-        logger.info("listens on %s", listener.address)
+        logger.info("listening on %s", listener.address)
         return ports

@@ -19,9 +19,9 @@ def log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None:
     if not logger.isEnabledFor(logging.INFO):
         return
     for name in delta.deleted_topics:
-        logger.info("topic %s is deleted", name)
+        logger.info("deleted topic %s", name)
     for name in sorted(delta.created_topics):
-        logger.info("topic %s is created", name)
+        logger.info("created topic %s", name)
     for broker_id in sorted(delta.changed_brokers & image.brokers.keys()):
         broker = image.brokers[broker_id]
         state = "fenced" if broker.fenced else "active" if broker.is_active else "shutting down"
@@ -39,4 +39,6 @@ def log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None:
         logger.info(line, name, index, leader, partition.leader_epoch, partition.isr)
     if others := here[_PARTITIONS_NAMED:]:
         led_count = sum(partition.leader == node_id for _, _, partition in others)
-        logger.info("%d more partitions have changed, %d are led here", len(others), led_count)
+        logger.info(
+            "%d more partitions changed; this broker leads %d of them", len(others), led_count
+        )

@@ -114,7 +114,7 @@ class BrokerLifecycleManager:
         except TimeoutError:
             raise KafkaError(
                 ErrorCode.REQUEST_TIMED_OUT,
-                "this broker could not register with the controller in "
+                "this broker could not register with the controller within "
                 "initial.broker.registration.timeout.ms",
             ) from None
         while self._image.offset < self.broker_epoch:
@@ -143,7 +143,7 @@ class BrokerLifecycleManager:
                     raise
                 if error.code != reported:
                     reported = error.code
-                    logger.info("not registered yet: %s", error)
+                    logger.info("failed to register with the controller, retrying: %s", error)
             await asyncio.sleep(_REGISTER_RETRY_S)
 
     async def _register(self) -> None:
@@ -184,7 +184,7 @@ class BrokerLifecycleManager:
                 elif error.code in _FATAL:
                     raise
             if not self._online_directory_ids():
-                raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "no log directory is left")
+                raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "all log directories are offline")
             await asyncio.sleep(_UNFENCE_RETRY_S)
         self._heartbeat_now.clear()
         self._heartbeats = self._scope.spawn(self._keep_session(), "heartbeats")
@@ -226,7 +226,7 @@ class BrokerLifecycleManager:
                     await asyncio.sleep(_SHUTDOWN_RETRY_S)
                     self.send_heartbeat_now()
             except KafkaError as error:
-                logger.warning("heartbeat refused: %s", error)
+                logger.warning("heartbeat to the controller failed: %s", error)
                 if error.code in _UNKNOWN_TO_CONTROLLER:
                     await self._register_again()
 
@@ -234,7 +234,7 @@ class BrokerLifecycleManager:
         try:
             await self._register()
         except KafkaError as error:
-            logger.warning("not registered again: %s", error)
+            logger.warning("failed to re-register with the controller: %s", error)
             await asyncio.sleep(_REGISTER_RETRY_S)
         self.send_heartbeat_now()
 
@@ -258,13 +258,13 @@ class BrokerLifecycleManager:
                 while not await self._may_shut_down(answer_timeout_s):
                     answer_timeout_s *= 2
                     if not await may_have_majority():
-                        logger.warning("no controlled shutdown: there is no controller")
+                        logger.warning("controlled shutdown failed: no controller is available")
                         return
                     await asyncio.sleep(_SHUTDOWN_RETRY_S)
         except KafkaError as error:
-            logger.warning("no controlled shutdown: %s", error)
+            logger.warning("controlled shutdown failed: %s", error)
         except TimeoutError:
-            logger.warning("no controlled shutdown: no answer in %s s", timeout_s)
+            logger.warning("controlled shutdown failed: timed out after %s s", timeout_s)
 
     async def _may_shut_down(self, answer_timeout_s: float) -> bool:
         """Send a shutdown heartbeat, and return whether the controller allowed it in time."""

@@ -112,7 +112,8 @@ class LogDirectories:
             if count:
                 text = (
                     f"{path} is empty, and a log directory with {count} partitions of this broker "
-                    "is missing. Is it mounted? An empty disk in its place must be formatted: "
+                    "is missing. Check that the disk is mounted. If you replaced the disk, "
+                    "format it with: "
                     "minikafka storage format --ignore-formatted"
                 )
                 if not self._directories:
@@ -155,7 +156,7 @@ class LogDirectories:
     def start_background_tasks(self, dynamic_config: DynamicBrokerConfig) -> None:
         """Start the retention, checkpoint and log cleaner tasks."""
         replicas = self._replicas
-        assert replicas is not None, "they are loaded first"
+        assert replicas is not None, "the replicas must be loaded first"
         self._maintenance = Maintenance(
             settings=self._settings,
             replicas=replicas,
@@ -222,9 +223,11 @@ class LogDirectories:
         if self._replicas is None or self._is_ending:
             return  # During startup, `load` checks which directories are still online.
         if not self._replicas.log_manager.online_directories:
-            self._on_fatal(StorageError(f"{directory.path}: no log directory is left: {error}"))
+            self._on_fatal(
+                StorageError(f"{directory.path}: all log directories are offline: {error}")
+            )
         elif directory.path == self._metadata_directory:
-            text = f"{directory.path}: the directory of the metadata log: {error}"
+            text = f"{directory.path}: the metadata log's directory has failed: {error}"
             self._on_fatal(StorageError(text))
         else:
             self._on_offline()

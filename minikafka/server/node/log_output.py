@@ -131,7 +131,7 @@ class LogOutput(logging.Handler):
             if logging.getLogger(record.name).isEnabledFor(logging.DEBUG) or self._admit(record):
                 self._write(record)
         except (TypeError, ValueError):  # The arguments do not match the format string.
-            self._write(_own_line("a line cannot be made of %r", record.msg))
+            self._write(_own_line("failed to format the log message %r", record.msg))
 
     def flush(self) -> None:
         """Report suppressed and dropped lines, and wait briefly for the output to be written."""
@@ -159,7 +159,7 @@ class LogOutput(logging.Handler):
     def _tell_left_out(self) -> None:
         left_out, self._left_out = self._left_out, {}
         for count, last in left_out.values():
-            line = _own_line("%d similar lines were left out, the last: %s", count, _message(last))
+            line = _own_line("suppressed %d similar lines; the last was: %s", count, _message(last))
             line.name, line.levelname = last.name, last.levelname
             self._write(line)
 
@@ -177,7 +177,10 @@ class LogOutput(logging.Handler):
     def _tell_dropped(self) -> None:
         count = self._writer.dropped_count - self._told_dropped_count
         if count:
-            line = _own_line("%d lines were dropped: the log was not read, or had no room", count)
+            line = _own_line(
+                "dropped %d log lines because the log output was blocked or its disk was full",
+                count,
+            )
             is_told = self._writer.write(self._encoded(line))
             # A dropped notice does not count as a dropped line.
             self._told_dropped_count += count if is_told else 1

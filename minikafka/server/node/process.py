@@ -122,17 +122,19 @@ async def _start_and_stop(
         _tune_garbage_collector()
         codecs = [name.partition(".")[0] for name in CODEC_MODULES]
         if not all(map(find_spec, codecs)):
-            _LOG.info("to open snappy, lz4 and zstd it needs %s", install_hint("compression"))
+            _LOG.info("decompressing snappy, lz4 and zstd requires %s", install_hint("compression"))
         pin_modules(["minikafka", *codecs], without=_NOT_BROKERS)
         await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
         if broker.failed.done():
-            _LOG.critical("stops: %s", broker.failed.exception())
+            _LOG.critical("shutting down after a fatal error: %s", broker.failed.exception())
             return FAILED
-        _LOG.info("stops on %s", signal.Signals(stop_signal.result()).name)
+        _LOG.info(
+            "received %s, starting graceful shutdown", signal.Signals(stop_signal.result()).name
+        )
         return STOPPED
     except StartError as error:
         if settings.minikafka_log_format == "json":
-            _LOG.critical("cannot start: %s", error)
+            _LOG.critical("failed to start: %s", error)
         else:
             say(sys.stderr, f"minikafka-broker: {error}")
         return FAILED
@@ -161,7 +163,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
 
     def on_orphaned() -> None:
         if not first.done():
-            _LOG.info("the parent process has ended (see --no-exit-with-parent)")
+            _LOG.info("the parent process has exited (see --no-exit-with-parent)")
             on_signal(signal.SIGHUP)
 
     call_when_orphaned(parent, on_orphaned)

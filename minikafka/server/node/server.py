@@ -176,7 +176,7 @@ class BrokerServer:
                     SHUTDOWN_TIMEOUT_S, may_have_majority=self._quorum.may_have_majority
                 )
             except OSError as error:
-                logger.error("no controlled shutdown: %s", error)
+                logger.error("controlled shutdown failed: %s", error)
         self._status.enter(Phase.CLOSING)
         if self._services is not None:
             self._services.groups.close()
@@ -211,7 +211,8 @@ def _name_features_to_raise(image: MetadataImage) -> None:
     if levels:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())
         logger.info(
-            "this version serves more than the cluster has in force; when all nodes have it: "
+            "this version supports higher feature levels than the cluster uses; after upgrading "
+            "all nodes, run: "
             "minikafka cluster features --upgrade %s",
             wanted,
         )

@@ -232,7 +232,7 @@ class EffectsBuilder:
         self._batches.append(batch)
 
     def truncate(self, end_offset: int) -> None:
-        assert not self._batches, "the host truncates before it appends"
+        assert not self._batches, "a step must truncate before it appends"
         self._truncate_to = end_offset
 
     def write_snapshot(self, chunk: SnapshotChunk) -> None:

@@ -51,7 +51,9 @@ class ElectionState(NamedTuple):
         try:
             values = json.loads(data)
             if values["data_version"] not in (0, 1):
-                raise ValueError(f"data_version {values['data_version']}, only 0 and 1 are known")
+                raise ValueError(
+                    f"unsupported data_version {values['data_version']}, expected 0 or 1"
+                )
             directory = values.get("votedDirectoryId")
             return cls(
                 epoch=int(values["leaderEpoch"]),
@@ -62,4 +64,4 @@ class ElectionState(NamedTuple):
                 ),
             )
         except (KeyError, TypeError) as error:
-            raise ValueError(f"quorum-state without a proper {error}") from error
+            raise ValueError(f"quorum-state has a missing or invalid field: {error}") from error

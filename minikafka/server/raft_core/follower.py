@@ -206,7 +206,9 @@ class Follower:
             )
             return False
         if data.records:
-            assert isinstance(data.records, (bytes, bytearray, memoryview)), "it was received"
+            assert isinstance(data.records, (bytes, bytearray, memoryview)), (
+                "received data must be in memory"
+            )
             self._append(memoryview(data.records))
         quorum.learn_leaders_high_watermark(data.high_watermark)
         # The high watermark is capped at the flushed offset. The next fetch will report it again.
@@ -291,7 +293,7 @@ class Follower:
         assert isinstance(state, FollowerState)
         self._leader_responded(state)
         chunk = data.unaligned_records
-        assert isinstance(chunk, (bytes, bytearray, memoryview)), "it was received"
+        assert isinstance(chunk, (bytes, bytearray, memoryview)), "received data must be in memory"
         is_last = self._snapshot_position + len(chunk) >= data.size
         if not chunk and not is_last:
             self._abandon_snapshot()

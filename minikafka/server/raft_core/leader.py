@@ -151,7 +151,7 @@ class Leader:
             error_response = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
             quorum.effects.respond(token, error_response)
             return
-        assert is_for_metadata(request), "the host lets nothing else through"
+        assert is_for_metadata(request), "the request handler must reject other fetches"
         asked = request.topics[0].partitions[0]
         error = self._fetch_error(asked)
         if error:

@@ -243,7 +243,9 @@ class RaftNode:
         elif isinstance(request, UpdateRaftVoterRequest):
             self._voter_changes.handle_update_voter(token, request)
         else:
-            assert isinstance(request, FetchRequest), f"{type(request).__name__} is not raft's"
+            assert isinstance(request, FetchRequest), (
+                f"{type(request).__name__} is not a Raft request"
+            )
             self._leader.handle_fetch(token, request)
 
     def _handle_response(self, event: ResponseReceived) -> None:

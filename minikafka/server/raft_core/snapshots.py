@@ -78,7 +78,7 @@ class Snapshot:
         self.voters = voters
 
     def encode(self, *, epoch: int, wall_ms: int) -> bytes:
-        """Return the bytes of the snapshot file, with `epoch` as the leader epoch of every batch."""
+        """Encode the snapshot file, with `epoch` as the leader epoch of every batch."""
         opening: list[ControlRecord] = [
             (
                 SNAPSHOT_HEADER,

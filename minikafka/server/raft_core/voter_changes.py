@@ -94,7 +94,7 @@ class VoterChanges:
         if refusal[0]:
             quorum.effects.respond(token, _response(request, *refusal))
             return
-        assert endpoint is not None, "one that is missing was refused"
+        assert endpoint is not None, "a request without the endpoint must be rejected"
         self._pending = _PendingChange(
             token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms
         )
@@ -187,7 +187,7 @@ class VoterChanges:
                 [(e.name, e.host, e.port) for e in request.listeners],
                 (feature.min_supported_version, feature.max_supported_version),
             )
-            assert isinstance(quorum.state, LeaderState), "else there was an error"
+            assert isinstance(quorum.state, LeaderState), "only the leader accepts voter updates"
             voters = quorum.voters.with_voter(updated)
             if quorum.voter_set_history.kraft_version == 0:
                 quorum.state.updated_voters[updated.node_id] = updated
@@ -249,7 +249,7 @@ class VoterChanges:
         """
         quorum = self._quorum
         voters = self.voters_for_upgrade(level)
-        assert voters is not None, "the host has asked before"
+        assert voters is not None, "the caller must check can_upgrade_kraft_version"
         offset = quorum.next_offset
         records = (kraft_version_record(level), voters_record(voters))
         quorum.append(ControlBatch(records, offset, quorum.epoch))

@@ -76,7 +76,7 @@ def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
     end_offset = log.log_end_offset
     while offset < end_offset:
         found = log.read(offset, _READ_BYTES, max_offset=end_offset, min_one_batch=True)
-        assert found.region is not None, "the log has no holes"
+        assert found.region is not None, "the metadata log must not have gaps"
         try:
             data = found.region.read(0, found.size)
         finally:

@@ -51,7 +51,7 @@ async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> 
         if not is_waiting:
             is_waiting = True
             asked = ", ".join(f"{host}:{port}" for host, port in addresses)
-            _LOG.warning("waiting for a controller, which knows the cluster id: %s", asked)
+            _LOG.warning("waiting for a controller to provide the cluster id: %s", asked)
         await asyncio.sleep(_RETRY_S)
 
 

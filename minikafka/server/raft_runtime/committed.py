@@ -97,7 +97,7 @@ class CommittedOffset:
             self._disk.replace(path, f"{line}\n".encode())
         except OSError as error:
             if not self._is_failing:
-                _LOG.warning("%s cannot be written: %s", path, error)
+                _LOG.warning("failed to write %s: %s", path, error)
             self._is_failing = True
         else:
             self._is_failing = False

@@ -172,7 +172,7 @@ class RaftDriver:
         address = self._address_of(node_id)
         if address is None:
             return f"{name} has no known address"
-        failure = self._peers.failures.get(node_id, "has not answered") or "answers"
+        failure = self._peers.failures.get(node_id, "no response yet") or "responding"
         return f"{name} at {address[0]}:{address[1]} ({failure})"
 
     # -- events -----------------------------------------------------------------------------------
@@ -222,7 +222,9 @@ class RaftDriver:
         if sum(strangers.get(voter) != committed for voter in voters.ids) >= voters.majority:
             return
         if committed:
-            raise HistoryConflictError(f"{evidence} (give empty nodes that id: --cluster-id)")
+            raise HistoryConflictError(
+                f"{evidence} (start empty nodes with this id, using --cluster-id)"
+            )
         raise StorageError(f"{self._log.directory}: {evidence}.")
 
     def _require_cluster_action(self, event: ResponseReceived) -> None:
@@ -235,8 +237,9 @@ class RaftDriver:
             self._refused_by.discard(event.node_id)
             return
         reason = (
-            "a controller refuses this node: its principal on the controllers' listener must be "
-            "in super.users there, or have CLUSTER_ACTION"
+            "a controller denied access to this node: its principal on the controller listener "
+            "must be "
+            "in that controller's super.users or have the CLUSTER_ACTION permission"
         )
         if self._node.initial_high_watermark < 0:
             raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)
@@ -349,7 +352,7 @@ class RaftDriver:
             with self._failing_on_conflict():
                 snapshot = await self._log.install_snapshot(end_offset, epoch, check)
         except ValueError as error:
-            _LOG.error("the leader's snapshot up to offset %d is damaged: %s", end_offset, error)
+            _LOG.error("the leader's snapshot up to offset %d is corrupt: %s", end_offset, error)
             self.step(SnapshotRejected())
             return
         delta = self._replay.load(end_offset, epoch, snapshot)

@@ -171,7 +171,7 @@ class HistoryCheck:
                 continue
             if named.end_offset < committed.end_offset or named.epoch < committed.epoch:
                 raise HistoryConflictError(
-                    f"node {node_id} leads without the records up to offset "
+                    f"node {node_id} is leader without the records up to offset "
                     f"{committed.end_offset - 1} of epoch {committed.epoch}"
                 )
 
@@ -179,7 +179,9 @@ class HistoryCheck:
         """Compare the leader's batch with `fetch.compared`, and return the fetch to send next."""
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
-        assert isinstance(records, (bytes, bytearray, memoryview)), "it was received"
+        assert isinstance(records, (bytes, bytearray, memoryview)), (
+            "received data must be in memory"
+        )
         theirs = read_header(records) if len(records) >= HEADER_BYTES else None
         names_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
         if names_snapshot and ours.base_offset <= data.log_start_offset:
@@ -194,7 +196,8 @@ class HistoryCheck:
             or (theirs is not None and theirs.partition_leader_epoch == ours.partition_leader_epoch)
         ):
             raise HistoryConflictError(
-                f"node {node_id} leads without the batch at offset {ours.base_offset} of epoch "
+                f"node {node_id} is leader without the batch at offset {ours.base_offset} of "
+                "epoch "
                 f"{ours.partition_leader_epoch}"
             )
         self._checked_leader = node_id, fetch.epoch
@@ -220,7 +223,7 @@ class HistoryCheck:
         for broker in snapshot.brokers.values():
             if broker.epoch < end_offset and broker.incarnation_id not in registered:
                 raise HistoryConflictError(
-                    f"the leader's snapshot has another record at offset {broker.epoch}"
+                    f"the leader's snapshot has a different record at offset {broker.epoch}"
                 )
         own = image_at(self._log.log_end_offset)  # More may be committed than this node knows.
         if _has_same_registration(own, snapshot, node.node_id):
@@ -229,7 +232,9 @@ class HistoryCheck:
         directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
         has_much_to_lose = own.topics or own.acls or own.scram_credentials or own.client_quotas
         if has_much_to_lose and directories and not _have_common_past(own, snapshot, directories):
-            raise HistoryConflictError("the leader's snapshot knows none of its topics and disks")
+            raise HistoryConflictError(
+                "the leader's snapshot contains none of this node's topics or log directories"
+            )
 
 
 def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
@@ -260,11 +265,13 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
     names = sorted(image.topics, key=lambda name: (name.startswith("__"), name))
     shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     return (
-        f"the quorum has other metadata than this node has seen committed: {evidence}. This node "
-        f"keeps its own (topics: {shown or 'none'}). Voters with "
+        f"the quorum's metadata conflicts with this node's committed metadata: {evidence}. This "
+        "node "
+        f"has kept its own metadata (topics: {shown or 'none'}). Voters with "
         "empty disks have probably elected each other, after controller.quorum.voters was changed "
         "or disks were replaced. Stop all nodes and empty the directories of those whose metadata "
         "you do not want. Start the others, then only as many empty voters as a majority needs, "
-        "and the rest when there is a leader. Or put controller.quorum.voters back as it was. See "
+        "and the rest when there is a leader. Alternatively, restore the previous "
+        "controller.quorum.voters. See "
         '"Metadata is never given up" in docs/durability.md.'
     )

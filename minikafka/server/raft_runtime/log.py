@@ -103,9 +103,9 @@ class RaftLog:
                 raise
             raise StorageError(
                 f"{error.path}: corrupt at byte {error.offset}: {error.reason}. The metadata is "
-                f"committed up to offset {committed - 1}, and no other voter has it. Put a backup "
-                f"of {directory} in its place; or remove {COMMITTED_FILE} there to give up all "
-                "changes from the damage on, and the topics made by them."
+                f"committed up to offset {committed - 1}, and no other voter has it. Restore "
+                f"{directory} from a backup, or delete {COMMITTED_FILE} in it to discard all "
+                "changes from the corruption onward, including the topics that they created."
             ) from error
 
     def require_snapshot_before_start(self) -> None:
@@ -114,13 +114,13 @@ class RaftLog:
         if start > 0 and (self.initial_snapshot is None or self.initial_snapshot[0] < start):
             raise StorageError(
                 f"{self.directory}: the log begins at offset {start}, and there is no snapshot of "
-                "what came before."
+                "the earlier records."
             )
 
     def require_free_space(self, size: int) -> None:
         """Raise `KAFKA_STORAGE_ERROR` if the disk lacks space for a batch of `size` bytes."""
         if self._disk.free_space(self.directory) < size + MIN_FREE_BYTES:
-            text = f"There is no room for the metadata log in {self.directory}."
+            text = f"Not enough disk space for the metadata log in {self.directory}."
             _LOG.error("%s", text)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
 
@@ -205,7 +205,9 @@ class RaftLog:
         For a `DataBatch` the result is empty, because the caller already has the records.
         """
         wall_ms = self._wall_clock.now_ms()
-        assert batch.base_offset == self.log.log_end_offset, "the machine and its log agree"
+        assert batch.base_offset == self.log.log_end_offset, (
+            "a batch must start at the log end offset"
+        )
         if isinstance(batch, (DataBatch, ControlBatch)):
             encoded = batch.batch if isinstance(batch, DataBatch) else self._encode(batch, wall_ms)
             data = bytearray(encoded)  # Copy the batch, because the log writes offsets into it.
@@ -245,7 +247,7 @@ class RaftLog:
         """Truncate the log to `end_offset` to remove records that the leader does not have."""
         _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
         self.log.truncate_to(end_offset)
-        assert self.log_end_offset == end_offset, "a log is truncated between batches"
+        assert self.log_end_offset == end_offset, "the log must be truncated at a batch boundary"
 
     async def flush(self) -> int:
         """Flush the log and return the flushed end offset. A concurrent truncation restarts it."""
@@ -281,9 +283,9 @@ class RaftLog:
                 self._partial_snapshot.close()
             self._partial_snapshot = self._disk.open(path)
             self._partial_snapshot.truncate(0)
-        assert self._partial_snapshot is not None, "the first chunk comes first"
-        assert self._partial_snapshot.path == path, "a snapshot is fetched from its beginning"
-        assert self._partial_snapshot.size == chunk.position, "chunks come in order"
+        assert self._partial_snapshot is not None, "a snapshot must start at position 0"
+        assert self._partial_snapshot.path == path, "a chunk must belong to the current snapshot"
+        assert self._partial_snapshot.size == chunk.position, "chunks must arrive in order"
         if chunk.data:
             self._partial_snapshot.append([chunk.data])
 
@@ -296,7 +298,7 @@ class RaftLog:
         unchanged.
         """
         part, self._partial_snapshot = self._partial_snapshot, None
-        assert part is not None, "its chunks were written"
+        assert part is not None, "the snapshot's chunks must be written first"
         try:
             await part.fsync()
         finally:

@@ -168,7 +168,7 @@ class RaftManager:
 
     async def serve(self, request: Message, version: int) -> Message:
         """Handle a Raft request from another node, a voter change, or a DescribeQuorum request."""
-        assert self._driver is not None, "served once it is started"
+        assert self._driver is not None, "the quorum must be started first"
         if not isinstance(request, DescribeQuorumRequest):
             return await self._driver.request_handler.handle(request, version)
         return describe_quorum(
@@ -251,7 +251,7 @@ class RaftManager:
                 while not known.done() and await self.may_have_majority():
                     await asyncio.wait((known,), timeout=_MAJORITY_CHECK_S)
         except TimeoutError:
-            _LOG.warning("no other voter has taken over in %g s", timeout_s)
+            _LOG.warning("no new quorum leader was elected within %g s", timeout_s)
         finally:
             self._leader_changed.remove(told)
 
@@ -282,7 +282,7 @@ class RaftManager:
         driver = self._driver
         if driver is None or not self.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
-        assert self._controller is not None, "a leader is a controller"
+        assert self._controller is not None, "the quorum leader must be a controller"
         level = self._controller.image.features.get(METADATA_VERSION, 0)
         wall_ms = self.wall_clock.now_ms()
         values = [encode_record(r, record_version(r, level)) for r in records]
@@ -336,7 +336,7 @@ class RaftManager:
                 self._log.committed.forget_conflict()
             self._publish(delta)
         elif isinstance(item, Elected):
-            _LOG.info("leading the quorum in epoch %d", item.epoch)
+            _LOG.info("became the quorum leader in epoch %d", item.epoch)
             self._replay.elected()
             assert self._controller is not None, "only controllers vote"
             self._require_supported(self._controller.image)
@@ -378,7 +378,7 @@ class RaftManager:
         if unsupported:
             levels = ", ".join(f"{name} {level}" for name, level in unsupported)
             raise StorageError(
-                f"{self._storage.metadata_directory}: this cluster has finalised {levels}, which "
+                f"{self._storage.metadata_directory}: this cluster has finalized {levels}, which "
                 "this version does not support."
             )
 

@@ -143,9 +143,9 @@ class MetadataSnapshots:
             self._quorum_log.snapshot_written(end_offset, epoch)
             await self._clean()
         except OSError as error:
-            _LOG.error("%s/%s: no snapshot was written: %s", self._directory, name, error)
+            _LOG.error("failed to write metadata snapshot %s/%s: %s", self._directory, name, error)
             return
-        _LOG.info("wrote snapshot %s of %d records, %d bytes", name, len(records), len(data))
+        _LOG.info("wrote snapshot %s with %d records, %d bytes", name, len(records), len(data))
 
     async def _clean(self) -> None:
         """Apply retention by deleting the oldest snapshots and the segments that are no longer

@@ -123,12 +123,13 @@ def prepare_storage(
             raise StorageError(
                 f"{metadata_directory}: the directory of the metadata log is empty, but other "
                 "directories of this node are not; starting here would begin a new, empty cluster. "
-                "Is it mounted?"
+                "Check that the disk is mounted."
             )
         if cluster_id is None and not is_sole_voter(settings):
             raise StorageError(
-                f"{settings.log_dirs[0]}: empty, and this node is not its quorum's only voter: "
-                "which cluster is it for?"
+                f"{settings.log_dirs[0]}: the directory is empty and this node is not the only "
+                "voter, "
+                "so the cluster id must be specified with --cluster-id."
             )
     cluster_id = cluster_id or uuid_text(random_uuid(random))
     metas, unformatted = {}, {}
@@ -187,7 +188,7 @@ def _agreed_cluster_id(
         if meta.node_id != node_id:
             raise StorageError(
                 f"{path}: this directory belongs to node {meta.node_id}, and this is node "
-                f"{node_id}. Give the node its own log.dirs, or the right node.id."
+                f"{node_id}. Set log.dirs to a separate directory, or correct node.id."
             )
         if agreed is not None and meta.cluster_id != agreed:
             raise StorageError(
@@ -321,8 +322,8 @@ def _require_metadata_log(disk: Disk, metadata_directory: str) -> None:
     ]
     if partitions:
         raise StorageError(
-            f"{log}: the metadata log is missing, but there are partitions beside it "
-            f"({_some(partitions)}). They would be lost to a new, empty cluster."
+            f"{log}: the metadata log is missing, but partition directories exist "
+            f"({_some(partitions)}). Starting would create a new, empty cluster and lose them."
         )
 
 
@@ -331,5 +332,5 @@ def _some(names: Sequence[str]) -> str:
 
 
 def _id_of(meta: MetaProperties) -> UUID:
-    assert meta.directory_id is not None, "completed when it was missing"
+    assert meta.directory_id is not None, "a missing directory id must be generated first"
     return meta.directory_id

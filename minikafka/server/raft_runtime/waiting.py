@@ -50,7 +50,9 @@ class LeaderWait:
         elif self._timer is not None:
             if self._was_reported:
                 waited_s = self._loop.time() - self._since_s
-                _LOG.info("node %d leads the quorum, after %.0f s", node.leader_id, waited_s)
+                _LOG.info(
+                    "node %d is the quorum leader after a wait of %.0f s", node.leader_id, waited_s
+                )
             self.close()
 
     def close(self) -> None:
@@ -65,11 +67,11 @@ class LeaderWait:
     def _report(self, delay_s: float) -> None:
         node, voters = self._node, self._node.voters
         others = [voter for voter in voters.ids if voter != node.node_id]
-        needed = f"which takes {voters.majority} of the {len(voters)} voters"
+        needed = f"which requires {voters.majority} of the {len(voters)} voters"
         _LOG.warning(
             "waiting for a leader of the quorum for %.0f s, %s: %s",
             self._loop.time() - self._since_s,
-            needed if len(voters) else "by controller.quorum.bootstrap.servers",
+            needed if len(voters) else "using controller.quorum.bootstrap.servers",
             "; ".join(map(self._describe, others or self._bootstrap_ids)),
         )
         self._was_reported = True

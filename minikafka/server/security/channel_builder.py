@@ -45,12 +45,14 @@ class ChannelBuilder:
             return await self._connect(Channel, (host, port), client_id, timeout_s)
         channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s)
         with ExitStack() as on_failure:
-            on_failure.callback(channel.close, "not logged in")
+            on_failure.callback(channel.close, "authentication did not complete")
             try:
                 async with asyncio.timeout(timeout_s):
                     await self._login.log_in(channel, timeout_s)
             except TimeoutError:
-                raise ConnectFailed(f"{host}:{port}: no login in {timeout_s:g} s") from None
+                raise ConnectFailed(
+                    f"{host}:{port}: authentication timed out after {timeout_s:g} s"
+                ) from None
             except ChannelError as error:
                 raise ConnectFailed(f"{host}:{port}: {error}") from error
             on_failure.pop_all()
@@ -78,4 +80,4 @@ class ChannelBuilder:
         reason = tls_reason(error)
         if self._tls_failures.get(address) != reason:
             self._tls_failures[address] = reason
-            logger.error("the TLS handshake with %s:%d has failed: %s", *address, reason)
+            logger.error("TLS handshake with %s:%d failed: %s", *address, reason)

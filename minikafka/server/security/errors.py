@@ -4,9 +4,9 @@ import ssl
 from typing import Final
 
 _TLS_REASONS: Final = {
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "no certificate was shown (ssl.client.auth=required)",
-    "NO_SHARED_CIPHER": "no cipher suite is common to both ends (ssl.cipher.suites)",
-    "UNSUPPORTED_PROTOCOL": "no version of TLS is common to both ends (ssl.enabled.protocols)",
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "no client certificate (ssl.client.auth=required)",
+    "NO_SHARED_CIPHER": "the peers have no cipher suite in common (ssl.cipher.suites)",
+    "UNSUPPORTED_PROTOCOL": "the peers have no TLS version in common (ssl.enabled.protocols)",
 }
 
 
@@ -25,9 +25,9 @@ class HandshakeRefused(Exception):
 def tls_reason(error: ssl.SSLError) -> str:
     """Return a readable explanation of a TLS error for the log."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"the certificate is not accepted: {error.verify_message}"
+        return f"certificate verification failed: {error.verify_message}"
     reason = getattr(error, "reason", None) or str(error)
     words = reason.lower().replace("_", " ")
     if "alert " in words:
-        return f"the other end has sent the alert: {words.partition('alert ')[2]}"
+        return f"the peer sent a TLS alert: {words.partition('alert ')[2]}"
     return _TLS_REASONS.get(reason, words)

@@ -114,14 +114,16 @@ class NodeSecurity:
             if self._sasl is not None:
                 self._sasl.reconfigure(settings)
         except SecurityConfigError as error:
-            logger.error("logins stay as they were: %s", error)
+            logger.error(
+                "failed to apply the new SASL settings, keeping the previous settings: %s", error
+            )
 
     def _node_sasl(self) -> NodeSasl:
         if self._sasl is None:
             from minikafka.server.security.sasl.node import NodeSasl
 
-            assert self._wall_clock is not None, "a node with SASL has a clock"
-            assert self._scope is not None, "a node with SASL has a scope"
+            assert self._wall_clock is not None, "SASL requires a wall clock"
+            assert self._scope is not None, "SASL requires a task scope"
             self._sasl = NodeSasl(self._settings, self._wall_clock, self._scope)
             if self._image is not None:
                 self._sasl.credentials.image = self._image
@@ -136,7 +138,9 @@ class NodeSecurity:
     def _listener_security(self, name: str, protocol: str) -> ListenerSecurity:
         tls = self._ssl_factory(name, protocol)
         if tls is not None and not tls.contexts.stores.keys:
-            logger.warning("the listener %s has no key store: no handshake will succeed", name)
+            logger.warning(
+                "the listener %s has no key store, so every TLS handshake will fail", name
+            )
         sasl = self._node_sasl().of_listener(self._settings, name) if "SASL" in protocol else None
         return ListenerSecurity(protocol, sasl, tls)
 

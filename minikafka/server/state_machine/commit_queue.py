@@ -31,7 +31,7 @@ class CommitQueue(Generic[T]):
     def add(self, end_offset: int, entry: T) -> None:
         """Add `entry`, which waits until all records below `end_offset` are committed."""
         waiting = self._waiting
-        assert not waiting or waiting[-1][0] <= end_offset, "a log grows at its end"
+        assert not waiting or waiting[-1][0] <= end_offset, "end offsets must not decrease"
         waiting.append((end_offset, entry))
 
     def take(self) -> T:

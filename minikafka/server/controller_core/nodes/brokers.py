@@ -88,7 +88,7 @@ def register_broker(
             "broker's session.",
         )
     if request.is_migrating_zk_broker:
-        raise KafkaError(ErrorCode.BROKER_ID_NOT_REGISTERED, "No brokers of ZooKeeper's are served")
+        raise KafkaError(ErrorCode.BROKER_ID_NOT_REGISTERED, "ZooKeeper migration is not supported")
     _check_directories(state, request)
     _check_features(state, request)
     records: list[MetadataRecord] = []

@@ -1,4 +1,4 @@
-# Alerts for minikafka. They need the label kafka_cluster, which prometheus.yml adds.
+# Alerts for minikafka. They require the kafka_cluster label, which prometheus.yml adds.
 groups:
   - name: minikafka
     rules:
@@ -7,19 +7,19 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer scrapes."
+          summary: "{{ $labels.instance }} is down or does not respond to scrapes."
       - alert: KafkaBrokerNotRunning
         expr: kafka_server_kafkaserver_brokerstate != 3
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is still starting or stopping; its /readyz says why."
+          summary: "{{ $labels.instance }} is stuck in startup or shutdown. Check /readyz for the reason."
       - alert: KafkaNotOneActiveController
         expr: sum by (kafka_cluster) (kafka_controller_kafkacontroller_activecontrollercount) != 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} controllers are active. Is a majority of the voters up?"
+          summary: "{{ $value }} controllers are active instead of one. Check that a majority of the voters is running."
       - alert: KafkaPartitionsOffline
         expr: count by (kafka_cluster, topic) (kafka_topic_partition_leader == -1)
         for: 30s
@@ -31,18 +31,18 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions are below min.insync.replicas and refuse acks=all."
+          summary: "{{ $value }} partitions are below min.insync.replicas and reject writes with acks=all."
       - alert: KafkaUnderReplicated
         expr: sum by (kafka_cluster) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} partitions lack a replica in sync."
+          summary: "{{ $value }} partitions are under-replicated."
       - alert: KafkaUncleanElection
         expr: sum by (kafka_cluster) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "A replica that was not in sync became a leader: records may be lost."
+          summary: "An unclean leader election made an out-of-sync replica the leader. Records may be lost."
       - alert: KafkaLogDirectoryOffline
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: { severity: critical }
@@ -53,23 +53,23 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.directory }} on {{ $labels.instance }} has less than a tenth free."
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} has less than 10% free disk space."
       - alert: KafkaDescriptorsRunningOut
         expr: process_open_fds{kafka_cluster!=""} / process_max_fds > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses most of its limit of open files."
+          summary: "{{ $labels.instance }} uses more than 80% of its open file limit."
       - alert: KafkaNodeSaturated
         expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses nearly all of its one core."
+          summary: "{{ $labels.instance }} is CPU-bound: its event loop is idle less than 10% of the time."
       - alert: KafkaGroupBehind
         expr: max by (kafka_cluster, consumergroup, topic) (kafka_consumergroup_lag_sum) > 1000
           and max by (kafka_cluster, consumergroup, topic) (kafka_consumer_lag_millis) > 60000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.consumergroup }} is {{ $value }} offsets and over a minute behind in {{ $labels.topic }}."
+          summary: "Consumer group {{ $labels.consumergroup }} lags by {{ $value }} offsets and more than a minute on {{ $labels.topic }}."

@@ -9,12 +9,12 @@ rule_files:
 scrape_configs:
   - job_name: minikafka
     static_configs:
-      # Every node, controllers too: each tells only of what it leads and coordinates.
+      # List every node, including controllers. Each reports only its own partitions and groups.
       - targets: ["127.0.0.1:9404"]
         labels:
-          # The alerts and the dashboard tell clusters apart by this label.
+          # The alerts and the dashboard use this label to distinguish clusters.
           kafka_cluster: minikafka
-    # Only for Strimzi's dashboards, which expect the labels of a pod.
+    # These rules are only needed for Strimzi's dashboards, which expect Kubernetes pod labels.
     relabel_configs:
       - { target_label: namespace, replacement: default }
       - { target_label: container, replacement: kafka }

@@ -61,7 +61,7 @@ class ClusterSeries:
         if self._quorum.has_caught_up():
             yield from self._write_partitions(out, counts, is_first)
             if is_first:
-                out.gauge("kafka_brokers", "Brokers that are not fenced.").add(len(unfenced))
+                out.gauge("kafka_brokers", "Number of unfenced brokers.").add(len(unfenced))
         if self._settings.is_broker:
             self._write_broker(out, image)
         if self._settings.is_controller:
@@ -72,12 +72,20 @@ class ClusterSeries:
         self, out: Exposition, counts: Counter[str], is_first: bool
     ) -> Iterator[None]:
         node_id, prefix = self._settings.node_id, "kafka_topic_partition_"
-        partitions = out.gauge("kafka_topic_partitions", "How many the topic has.")
-        leader = out.gauge(f"{prefix}leader", "A broker's id; -1 for none.")
-        replicas = out.gauge(f"{prefix}replicas", "How many are assigned.")
-        in_sync = out.gauge(f"{prefix}in_sync_replica", "The size of the ISR.")
-        preferred = out.gauge(f"{prefix}leader_is_preferred", "1 if the first replica leads.")
-        under = out.gauge(f"{prefix}under_replicated_partition", "1 if the ISR lacks a replica.")
+        partitions = out.gauge("kafka_topic_partitions", "Number of partitions in the topic.")
+        leader = out.gauge(
+            f"{prefix}leader", "Broker id of the partition's leader, or -1 if it has none."
+        )
+        replicas = out.gauge(f"{prefix}replicas", "Number of replicas assigned to the partition.")
+        in_sync = out.gauge(
+            f"{prefix}in_sync_replica", "Number of in-sync replicas of the partition."
+        )
+        preferred = out.gauge(
+            f"{prefix}leader_is_preferred", "1 if the preferred replica is the leader."
+        )
+        under = out.gauge(
+            f"{prefix}under_replicated_partition", "1 if the partition is under-replicated."
+        )
         for topic in list(self._quorum.image.topics.values()):
             of_topic = label("topic", topic.name)
             counts["topics"] += 1
@@ -100,24 +108,38 @@ class ClusterSeries:
 
     def _write_broker(self, out: Exposition, image: MetadataImage) -> None:
         prefix = "kafka_server_replicamanager_"
-        out.counter(f"{prefix}isrshrinks_total", "Where it leads.").add(self._isr_shrinks)
-        out.counter(f"{prefix}isrexpands_total", "Where it leads.").add(self._isr_expands)
+        out.counter(
+            f"{prefix}isrshrinks_total", "ISR shrinks of partitions that this broker leads."
+        ).add(self._isr_shrinks)
+        out.counter(
+            f"{prefix}isrexpands_total", "ISR expansions of partitions that this broker leads."
+        ).add(self._isr_expands)
         own = image.brokers.get(self._settings.node_id)
         if own is not None and not own.fenced and own.endpoints:
             address = label("address", f"{own.endpoints[0].host}:{own.endpoints[0].port}")
-            family = out.gauge("kafka_broker_info", "This broker, and its first listener.")
+            family = out.gauge("kafka_broker_info", "Id and first listener address of this broker.")
             family.add(1, f'id="{own.broker_id}",{address}')
 
     def _write_controller(self, out: Exposition, counts: Counter[str]) -> None:
         for name, meaning, value in (
-            ("activecontrollercount", "1 on the active controller.", self._quorum.is_leader),
-            ("activebrokercount", "Brokers that are not fenced.", counts["brokers"]),
-            ("fencedbrokercount", "Brokers that are registered and fenced.", counts["fenced"]),
-            ("globaltopiccount", "Topics.", counts["topics"]),
-            ("globalpartitioncount", "Partitions.", counts["partitions"]),
-            ("offlinepartitionscount", "Partitions without a leader.", counts["offline"]),
-            ("preferredreplicaimbalancecount", "Not led by the first.", counts["not preferred"]),
+            (
+                "activecontrollercount",
+                "1 if this is the active controller.",
+                self._quorum.is_leader,
+            ),
+            ("activebrokercount", "Number of unfenced brokers.", counts["brokers"]),
+            ("fencedbrokercount", "Number of fenced brokers.", counts["fenced"]),
+            ("globaltopiccount", "Number of topics in the cluster.", counts["topics"]),
+            ("globalpartitioncount", "Number of partitions in the cluster.", counts["partitions"]),
+            ("offlinepartitionscount", "Number of partitions without a leader.", counts["offline"]),
+            (
+                "preferredreplicaimbalancecount",
+                "Number of partitions that are not led by their preferred replica.",
+                counts["not preferred"],
+            ),
         ):
             out.gauge(f"kafka_controller_kafkacontroller_{name}", meaning).add(value)
         name = "kafka_controller_controllerstats_uncleanleaderelections_total"
-        out.counter(name, "While it was the active controller.").add(self._unclean_elections)
+        out.counter(
+            name, "Unclean leader elections while this node was the active controller."
+        ).add(self._unclean_elections)

@@ -43,7 +43,7 @@ class GroupSeries:
 
     def write_members(self, out: Exposition) -> Iterator[None]:
         """Write the number of members of each group."""
-        members = out.gauge("kafka_consumergroup_members", "How many the group has.")
+        members = out.gauge("kafka_consumergroup_members", "Number of members in the group.")
         for state in self._states():
             for group_id in [
                 *state.groups,
@@ -62,12 +62,27 @@ class GroupSeries:
 
     def write_offsets(self, out: Exposition, ends: PartitionOffsets) -> Iterator[None]:
         """Write each group's committed offsets and lag, per partition and summed per topic."""
-        current = out.gauge("kafka_consumergroup_current_offset", "The committed offset.")
-        lag = out.gauge("kafka_consumergroup_lag", "From there to the high watermark.")
-        current_sum = out.gauge("kafka_consumergroup_current_offset_sum", "Over the partitions.")
-        lag_sum = out.gauge("kafka_consumergroup_lag_sum", "Over the partitions.")
-        uncommitted = out.gauge("kafka_consumergroup_uncommitted_offsets", "The same as lag_sum.")
-        lag_ms = out.gauge("kafka_consumer_lag_millis", "Since a scrape saw the oldest record due.")
+        current = out.gauge(
+            "kafka_consumergroup_current_offset", "The group's committed offset for the partition."
+        )
+        lag = out.gauge(
+            "kafka_consumergroup_lag",
+            "Consumer lag: the high watermark minus the committed offset.",
+        )
+        current_sum = out.gauge(
+            "kafka_consumergroup_current_offset_sum",
+            "Sum of the group's committed offsets for the topic.",
+        )
+        lag_sum = out.gauge(
+            "kafka_consumergroup_lag_sum", "Total consumer lag of the group for the topic."
+        )
+        uncommitted = out.gauge(
+            "kafka_consumergroup_uncommitted_offsets", "Same as kafka_consumergroup_lag_sum."
+        )
+        lag_ms = out.gauge(
+            "kafka_consumer_lag_millis",
+            "Milliseconds since a scrape first saw the group's oldest unconsumed record.",
+        )
         for group_id, topic, committed in self._offsets():
             of_topic = f"{label('consumergroup', group_id)},{label('topic', topic)}"
             offset_total = lag_total = longest_ms = 0

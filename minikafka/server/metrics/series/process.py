@@ -24,22 +24,35 @@ def write_process(
     out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
 ) -> None:
     """Write the process metrics. This is safe on any thread. `started_s` is a Unix timestamp."""
-    out.gauge("minikafka_node_info", "Which node this is.").add(
+    out.gauge("minikafka_node_info", "Node id and minikafka version.").add(
         1, f'node_id="{settings.node_id}",version="{__version__}"'
     )
     if settings.is_broker:
-        meaning = "1 starting, 2 recovery, 3 running, 6 handing over, 7 shutting down."
+        meaning = (
+            "Broker state: 1 starting, 2 recovery, 3 running, 6 controlled shutdown, 7 shutting "
+            "down."
+        )
         out.gauge("kafka_server_kafkaserver_brokerstate", meaning).add(phase.broker_state)
     usage = process_usage()
-    out.gauge("process_start_time_seconds", "Since 1970.").add(started_s)
-    out.counter("process_cpu_seconds_total", "User and system time.").add(usage.cpu_s)
-    out.gauge("process_max_fds", "The limit of open descriptors.").add(usage.max_descriptors)
+    out.gauge("process_start_time_seconds", "Start time of the process in Unix seconds.").add(
+        started_s
+    )
+    out.counter("process_cpu_seconds_total", "User and system CPU time in seconds.").add(
+        usage.cpu_s
+    )
+    out.gauge("process_max_fds", "Maximum number of open file descriptors.").add(
+        usage.max_descriptors
+    )
     if usage.resident_bytes is not None:
-        out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes)
+        out.gauge("process_resident_memory_bytes", "Resident memory in bytes.").add(
+            usage.resident_bytes
+        )
     for kind, count in (("read", usage.read_bytes), ("write", usage.written_bytes)):
         if count is not None:
             name = f"kafka_server_kafkaserver_linux_disk_{kind}_bytes"
-            out.gauge(name, "Since the start, behind the page cache.").add(count)
+            out.gauge(name, "Bytes of disk I/O since startup, excluding page cache hits.").add(
+                count
+            )
 
 
 def write_descriptors(out: Exposition) -> Iterator[None]:
@@ -54,12 +67,15 @@ def write_descriptors(out: Exposition) -> Iterator[None]:
             yield
     except OSError:
         return
-    out.gauge("process_open_fds", "Open descriptors.").add(count)
+    out.gauge("process_open_fds", "Number of open file descriptors.").add(count)
 
 
 def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
     """Write the connection count of each listener. The event loop is reported as processor 0."""
-    family = out.gauge("kafka_server_socket_server_metrics_connection_count", "Open connections.")
+    family = out.gauge(
+        "kafka_server_socket_server_metrics_connection_count",
+        "Number of open connections to the listener.",
+    )
     for server in servers:
         counts = Counter(dict.fromkeys(server.configured, 0))
         for connection in list(server.connections):
@@ -82,4 +98,4 @@ class LoopLoad:
             "kafka_network_socketserver_networkprocessoravgidle_percent",
             "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
         ):
-            out.gauge(name, "The idle share of the event loop, 0 to 1.").add(idle)
+            out.gauge(name, "Fraction of time that the event loop is idle, from 0 to 1.").add(idle)

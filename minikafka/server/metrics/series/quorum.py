@@ -33,24 +33,40 @@ class QuorumSeries:
         wait_s, _ = self._commit_wait_s.observe(traffic.commit_wait_s, now_s)
         vote = node.node_id if node.is_leader else node.state.election_state().voted_id
         for name, meaning, value in (
-            ("current_leader", "-1 if none is known.", quorum.leader_id),
-            ("current_epoch", "The epoch of the quorum.", node.epoch),
-            ("current_vote", "-1 if it has not voted.", vote),
-            ("high_watermark", "Of the metadata log; -1 if unknown.", node.high_watermark),
-            ("log_end_offset", "Of the metadata log.", quorum.log_end_offset),
-            ("append_records_rate", "Per second, as the leader.", rate * node.is_leader),
-            ("fetch_records_rate", "Per second, from the leader.", rate * (not node.is_leader)),
-            ("commit_latency_avg", "In ms, as the leader.", commits and wait_s * 1000 / commits),
+            ("current_leader", "Id of the quorum leader, or -1 if unknown.", quorum.leader_id),
+            ("current_epoch", "Current epoch of the metadata quorum.", node.epoch),
+            ("current_vote", "Id of the node that this node voted for, or -1.", vote),
+            (
+                "high_watermark",
+                "High watermark of the metadata log, or -1 if unknown.",
+                node.high_watermark,
+            ),
+            ("log_end_offset", "End offset of the metadata log.", quorum.log_end_offset),
+            (
+                "append_records_rate",
+                "Metadata records appended per second as the leader.",
+                rate * node.is_leader,
+            ),
+            (
+                "fetch_records_rate",
+                "Metadata records fetched per second from the leader.",
+                rate * (not node.is_leader),
+            ),
+            (
+                "commit_latency_avg",
+                "Average time in ms to commit metadata as the leader.",
+                commits and wait_s * 1000 / commits,
+            ),
         ):
             out.gauge(f"kafka_server_raftmetrics_{name}", meaning).add(value)
-        out.gauge("kafka_server_raftmetrics_current_state", "Its role in the quorum.").add(
+        out.gauge("kafka_server_raftmetrics_current_state", "This node's role in the quorum.").add(
             1, f'current_state="{_state_name(node)}"'
         )
         for name, meaning, value in (
-            ("request", "Sent to other nodes of the quorum.", traffic.requests),
-            ("outgoing_byte", "Of those requests.", traffic.request_bytes),
-            ("response", "Received for those requests.", traffic.responses),
-            ("incoming_byte", "Of those responses.", traffic.response_bytes),
+            ("request", "Raft requests sent to other nodes.", traffic.requests),
+            ("outgoing_byte", "Bytes sent in Raft requests.", traffic.request_bytes),
+            ("response", "Raft responses received.", traffic.responses),
+            ("incoming_byte", "Bytes received in Raft responses.", traffic.response_bytes),
         ):
             out.counter(f"kafka_server_raftchannelmetrics_{name}_total", meaning).add(value)
 

@@ -19,16 +19,18 @@ if TYPE_CHECKING:
 
 def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
     """Write log metrics for every local replica, and ISR metrics for the partitions led here."""
-    size = out.gauge("kafka_log_log_size", "Bytes in the segments of this replica.")
-    start = out.gauge("kafka_log_log_logstartoffset", "Of this replica.")
-    end = out.gauge("kafka_log_log_logendoffset", "Of this replica.")
-    oldest = out.gauge("kafka_topic_partition_oldest_offset", "The log start offset.")
-    current = out.gauge("kafka_topic_partition_current_offset", "The high watermark.")
-    replicas = out.gauge("kafka_cluster_partition_replicascount", "How many are assigned.")
+    size = out.gauge("kafka_log_log_size", "Size of this replica's log in bytes.")
+    start = out.gauge("kafka_log_log_logstartoffset", "Log start offset of this replica.")
+    end = out.gauge("kafka_log_log_logendoffset", "Log end offset of this replica.")
+    oldest = out.gauge("kafka_topic_partition_oldest_offset", "Log start offset of the partition.")
+    current = out.gauge("kafka_topic_partition_current_offset", "High watermark of the partition.")
+    replicas = out.gauge(
+        "kafka_cluster_partition_replicascount", "Number of replicas assigned to the partition."
+    )
     states = [
         (name, out.gauge(f"kafka_cluster_partition_{name}", meaning))
         for name, meaning in (
-            ("underreplicated", "1 if the ISR lacks a replica."),
+            ("underreplicated", "1 if the partition is under-replicated."),
             ("underminisr", "1 if the ISR is below min.insync.replicas."),
             ("atminisr", "1 if the ISR is at min.insync.replicas."),
         )
@@ -65,23 +67,40 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
 
 def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str]) -> None:
     for name, meaning, value in (
-        ("partitioncount", "Replicas on this broker.", counts["replicas"]),
-        ("leadercount", "Partitions that it leads.", counts["leaders"]),
-        ("underreplicatedpartitions", "Of those that it leads.", counts["underreplicated"]),
-        ("underminisrpartitioncount", "Of those that it leads.", counts["underminisr"]),
-        ("atminisrpartitioncount", "Of those that it leads.", counts["atminisr"]),
+        ("partitioncount", "Number of replicas on this broker.", counts["replicas"]),
+        ("leadercount", "Number of partitions that this broker leads.", counts["leaders"]),
+        (
+            "underreplicatedpartitions",
+            "Number of under-replicated partitions that this broker leads.",
+            counts["underreplicated"],
+        ),
+        (
+            "underminisrpartitioncount",
+            "Number of partitions led by this broker that are below min.insync.replicas.",
+            counts["underminisr"],
+        ),
+        (
+            "atminisrpartitioncount",
+            "Number of partitions led by this broker that are at min.insync.replicas.",
+            counts["atminisr"],
+        ),
     ):
         out.gauge(f"kafka_server_replicamanager_{name}", meaning).add(value)
     online = services.replicas.log_manager.online_directories
-    out.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Of log.dirs.").add(
-        len(services.settings.log_dirs) - len(online)
-    )
+    out.gauge(
+        "kafka_log_logmanager_offlinelogdirectorycount", "Number of offline log directories."
+    ).add(len(services.settings.log_dirs) - len(online))
 
 
 def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> None:
     """Write the free and total disk space of each log directory and of the metadata directory."""
-    free = out.gauge("minikafka_log_directory_free_bytes", "What the node may still write there.")
-    size = out.gauge("minikafka_log_directory_size_bytes", "Of the file system that it is on.")
+    free = out.gauge(
+        "minikafka_log_directory_free_bytes",
+        "Free disk space in bytes that is available to the log directory.",
+    )
+    size = out.gauge(
+        "minikafka_log_directory_size_bytes", "Size in bytes of the log directory's file system."
+    )
     paths = [*(settings.log_dirs if settings.is_broker else ())]
     for path in dict.fromkeys([*paths, settings.metadata_log_dir or settings.log_dirs[0]]):
         with suppress(OSError):  # The directory does not exist yet, or is offline.

@@ -28,10 +28,10 @@ _SAMPLE_AGE_MAX_S: Final = 300.0
 _QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
 """The quantile labels, spelled as in the JMX exporter."""
 _PARTS: Final = (
-    ("local", "In the handler."),
-    ("remote", "Waiting for followers or for records."),
-    ("responsesend", "Handing the response to the connection."),
-    ("total", "From the decoded request until the connection has the response."),
+    ("local", "Time in ms that a request spends in its handler."),
+    ("remote", "Time in ms that a request waits for followers or for records."),
+    ("responsesend", "Time in ms to pass the response to the connection."),
+    ("total", "Time in ms from decoding a request until the connection has the response."),
 )
 
 

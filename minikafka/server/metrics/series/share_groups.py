@@ -33,8 +33,14 @@ def write_backlog(
 
     A partition is omitted until a member of the group has fetched from it.
     """
-    start_offset = out.gauge("kafka_sharegroup_start_offset", "All below it is finished.")
-    lag = out.gauge("kafka_sharegroup_lag", "Offsets that are neither accepted nor archived.")
+    start_offset = out.gauge(
+        "kafka_sharegroup_start_offset",
+        "Start offset of the share partition. All earlier records are done.",
+    )
+    lag = out.gauge(
+        "kafka_sharegroup_lag",
+        "Number of offsets that the share group has neither accepted nor archived.",
+    )
     for key, topic, state in _states(services):
         yield
         if state.start_offset < 0:

@@ -18,14 +18,22 @@ if TYPE_CHECKING:
     from minikafka.server.replication.replica_manager import ReplicaManager
 
 _COUNTERS: Final = (
-    ("bytes_in", "bytesin", "Appended as the leader."),
+    ("bytes_in", "bytesin", "Bytes appended as the leader."),
     ("messages_in", "messagesin", "Records appended as the leader."),
-    ("bytes_out", "bytesout", "Sent to consumers."),
-    ("replication_bytes_out", "replicationbytesout", "Sent to followers."),
-    ("produce_requests", "totalproducerequests", "Once for each partition of a request."),
-    ("failed_produce_requests", "failedproducerequests", "Those refused unexpectedly."),
-    ("fetch_requests", "totalfetchrequests", "Once for each partition of a response."),
-    ("failed_fetch_requests", "failedfetchrequests", "Those refused unexpectedly."),
+    ("bytes_out", "bytesout", "Bytes sent to consumers."),
+    ("replication_bytes_out", "replicationbytesout", "Bytes sent to followers."),
+    ("produce_requests", "totalproducerequests", "Produce requests, counted per partition."),
+    (
+        "failed_produce_requests",
+        "failedproducerequests",
+        "Produce requests that failed unexpectedly.",
+    ),
+    (
+        "fetch_requests",
+        "totalfetchrequests",
+        "Fetch requests, counted per partition in the response.",
+    ),
+    ("failed_fetch_requests", "failedfetchrequests", "Fetch requests that failed unexpectedly."),
 )
 """Each entry holds a field of `TopicTraffic`, Kafka's name for the metric, and its help text."""
 

@@ -104,7 +104,7 @@ class SaslAuthenticator:
         `ProtocolError` if the frame is malformed.
         """
         if self._state is _State.REFUSED:
-            return Reply(None, f"it wants to log in again, and not by {self._mechanism}")
+            return Reply(None, f"re-authentication with a mechanism other than {self._mechanism}")
         if self._state is _State.BARE_TOKENS:
             try:
                 return Reply(self._evaluate(bytes(frame), now_ms, wall_ms))
@@ -123,7 +123,9 @@ class SaslAuthenticator:
         if key == ApiKey.SASL_HANDSHAKE:
             return self._handshake(header, body)
         if key != ApiKey.API_VERSIONS or not self._api_versions_left or len(body) > _SMALL_BYTES:
-            return self._refuse(None, f"{ApiKey(key).name} before a login: this listener uses SASL")
+            return self._refuse(
+                None, f"{ApiKey(key).name} before authentication: this listener uses SASL"
+            )
         self._api_versions_left = 0 if _is_known_version(header) else self._api_versions_left - 1
         return None
 
@@ -170,7 +172,7 @@ class SaslAuthenticator:
 
         Raises `LoginRefused` if authentication fails.
         """
-        assert self._server is not None, "the handshake has chosen a mechanism"
+        assert self._server is not None, "the handshake must choose a mechanism first"
         outcome = self._server.evaluate(token, wall_ms)
         if not isinstance(outcome, Authenticated):
             return outcome
@@ -195,7 +197,7 @@ class SaslAuthenticator:
             frame = _encoded(header, ApiVersionsResponse(error_code=code))
         elif key is ApiKey.SASL_HANDSHAKE and _is_known_version(header):
             frame = _encoded(header, SaslHandshakeResponse(error_code=code))
-        return self._refuse(frame, f"{key.name} in the middle of a login")
+        return self._refuse(frame, f"{key.name} during authentication")
 
     def _refuse(self, frame: bytes | None, reason: str) -> Reply:
         self._state, self._server = _State.REFUSED, None
@@ -211,7 +213,7 @@ def _token_of(body: memoryview, version: int) -> bytes:
     """Return the token in a SaslAuthenticate request. Raises `ProtocolError` if it is malformed."""
     may_have_many_tags = version >= _FLEXIBLE_AUTHENTICATE and len(body) > _SMALL_BYTES
     if may_have_many_tags and len(body) - uvarint(body, 1, body[0])[0] > _SMALL_BYTES:
-        raise MalformedMessage("SaslAuthenticate with much beside its token")
+        raise MalformedMessage("SaslAuthenticate request has too much data after its token")
     return bytes(decode(SaslAuthenticateRequest, version, body)[0].auth_bytes)
 
 

@@ -73,8 +73,8 @@ class MechanismConfig:
         for entry in self.entries:
             if entry.module not in _LOGIN_MODULES.values():
                 raise self.error(
-                    f"the JAAS login module {entry.module} is not known here; Java classes cannot "
-                    f"be loaded, and built in is {_LOGIN_MODULES[mechanism]}"
+                    f"the JAAS login module {entry.module} is not supported; Java classes cannot "
+                    f"be loaded, so use {_LOGIN_MODULES[mechanism]}"
                 )
         own = [entry for entry in self.entries if entry.module == _LOGIN_MODULES[mechanism]]
         self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
@@ -104,9 +104,9 @@ class MechanismConfig:
         own_section = f"{self.listener.lower()}.{_SECTION}"
         entries = jaas_file.section(own_section) or jaas_file.section(_SECTION)
         if not entries:
-            place = jaas_file.path or f"a file that KAFKA_OPTS names by -D{_JAAS_FILE}=FILE"
+            place = jaas_file.path or f"a file named in KAFKA_OPTS with -D{_JAAS_FILE}=FILE"
             raise self.error(
-                f"no JAAS entry. Set {self.prefix}{key}, or have a section {_SECTION} or "
+                f"no JAAS entry. Set {self.prefix}{key}, or add a section {_SECTION} or "
                 f"{own_section} in {place}"
             )
         return entries
@@ -119,5 +119,5 @@ def require_supported(key: str, listener: str, mechanism: str) -> None:
     what = "GSSAPI (Kerberos), which is the default," if mechanism == "GSSAPI" else mechanism
     raise SecurityConfigError(
         f"{key} for the listener {listener}: {what} is not supported. "
-        f"Choose among {', '.join(_LOGIN_MODULES)}"
+        f"Use one of {', '.join(_LOGIN_MODULES)}"
     )

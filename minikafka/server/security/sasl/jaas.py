@@ -48,7 +48,7 @@ def read_entry(text: str) -> JaasEntry:
     reader = _Reader(text, None)
     entry = reader.entry()
     if not reader.is_at_end:
-        raise JaasError("it must have one login module, and something follows the first")
+        raise JaasError("expected exactly one login module, but found more text after the first")
     return entry
 
 
@@ -62,7 +62,7 @@ def read_sections(text: str, system_properties: Mapping[str, str]) -> dict[str, 
     while not reader.is_at_end:
         name = reader.text("the name of a section")
         if name in sections:
-            raise reader.error("a section that is not there already")
+            raise reader.error("a unique section name")
         reader.expect("{")
         sections[name] = []
         while not reader.skip("}"):
@@ -121,7 +121,7 @@ class _Reader:
 
     def error(self, expected: str) -> JaasError:
         if self._next is None:
-            return JaasError(f"expected {expected} at its end")
+            return JaasError(f"expected {expected} at the end of the text")
         line = self._text.count("\n", 0, self._next.position) + 1
         return JaasError(f"expected {expected} near line {line}")
 
@@ -132,7 +132,7 @@ class _Reader:
         try:
             return _PROPERTY.sub(lambda found: properties[found[1]], value)
         except KeyError:
-            raise self.error("a -D in KAFKA_OPTS for each ${…}") from None
+            raise self.error("a -D option in KAFKA_OPTS for each ${…}") from None
 
 
 def _tokens(text: str) -> Iterator[_Token]:

@@ -112,5 +112,5 @@ class ProviderKeys:
     def _failed(self, error: Exception) -> None:
         failure = f"the JWKS at {self._endpoint.shown} cannot be read: {error}"
         if failure != self._failure:
-            logger.warning("%s; keys known from before: %d", failure, len(self._keys))
+            logger.warning("%s; continuing with %d cached key(s)", failure, len(self._keys))
         self._failure = failure

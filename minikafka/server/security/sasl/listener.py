@@ -87,10 +87,10 @@ def _unsecured(config: MechanismConfig) -> Validator:
     key = "sasl.server.callback.handler.class"
     if config.value("sasl.oauthbearer.jwks.endpoint.url") or config.value(key) == JWT_VALIDATOR:
         raise config.error(
-            "a JWKS address or a validator is set, yet unsigned tokens would be taken. "
+            "a JWKS URL or a validator is configured, but unsigned tokens would be accepted. "
             f"Set {config.prefix}{key}={JWT_VALIDATOR}"
         )
     try:
         return UnsecuredValidator(config.options)
     except ValueError:
-        raise config.error("unsecuredValidatorAllowableClockSkewMs is no number") from None
+        raise config.error("unsecuredValidatorAllowableClockSkewMs must be a number") from None

@@ -41,7 +41,7 @@ def require_own_identity(authorization_id: str, user: str) -> None:
     """Raise `LoginRefused` if the client asks to act as another user, which SASL would allow."""
     if authorization_id not in ("", user):
         raise LoginRefused(
-            f"{user!r} wants to act as another",
+            f"an authorization id that differs from the user {user!r}",
             "Authentication failed: Client requested an authorization id that is different from "
             "username",
         )

@@ -65,8 +65,9 @@ class NodeSasl:
         is_quorum = settings.is_controller and name in settings.controller_listener_names
         if is_quorum and login.mechanism in SCRAM_BY_NAME:
             logger.warning(
-                "%s=%s: several controllers cannot form a quorum by SCRAM, whose passwords are in "
-                "the metadata that they have yet to agree on",
+                "%s=%s: several controllers cannot form a quorum with SCRAM, because its "
+                "credentials are in "
+                "the metadata log, which needs a quorum first",
                 _TO_CONTROLLERS,
                 login.mechanism,
             )
@@ -96,7 +97,11 @@ class NodeSasl:
 
     def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
         if any(map(takes_unsigned_tokens, self._configs(settings, name))):
-            logger.warning("the listener %s takes unsigned tokens: anybody can be anybody", name)
+            logger.warning(
+                "the listener %s accepts unsigned tokens, so any client can authenticate as any "
+                "user",
+                name,
+            )
 
     def _changes(
         self, settings: BrokerSettings
@@ -108,7 +113,7 @@ class NodeSasl:
     def _configs(self, settings: BrokerSettings, name: str) -> list[MechanismConfig]:
         enabled = settings.of_listener(name, _ENABLED)
         if not enabled:
-            raise SecurityConfigError(f"{_ENABLED} for the listener {name} names no mechanism")
+            raise SecurityConfigError(f"{_ENABLED} for the listener {name} is empty")
         for mechanism in enabled:
             require_supported(_ENABLED, name, mechanism)
         return [MechanismConfig(settings, name, each, self._jaas_file) for each in enabled]
@@ -135,7 +140,9 @@ class NodeSasl:
         try:
             from minikafka.server.security.sasl.jwks import ProviderKeys
         except ImportError:
-            raise config.error(f"checking signed tokens needs {install_hint('security')}") from None
+            raise config.error(
+                f"validating signed tokens requires {install_hint('security')}"
+            ) from None
         # The JWKS settings cannot change at run time, so the keys can be cached per listener.
         keys = self._provider_keys.get(config.listener)
         if keys is None:

@@ -57,21 +57,23 @@ class NodeLogin:
             channel.begin_session(renew_after_s)
 
     def _renew_soon(self, channel: SaslChannel, timeout_s: float, busy_s: float) -> None:
-        self._scope.spawn(self._renew(channel, timeout_s, busy_s), "log in again")
+        self._scope.spawn(self._renew(channel, timeout_s, busy_s), "re-authenticate")
 
     async def _renew(self, channel: SaslChannel, timeout_s: float, busy_s: float) -> None:
         try:
             async with asyncio.timeout(busy_s + timeout_s):
                 await self.log_in(channel, timeout_s, busy_s)
         except (ChannelError, TimeoutError) as error:
-            channel.close(f"its session was not renewed: {str(error) or 'no answer in time'}")
+            channel.close(f"re-authentication failed: {str(error) or 'timed out'}")
 
     def _warn(self, address: tuple[str, int], error: AuthenticationFailed) -> None:
         """Log a rate-limited warning, because callers would otherwise retry silently."""
         now = asyncio.get_running_loop().time()
         if now >= self._warn_at.get(address, now):
             self._warn_at[address] = now + _WARNING_INTERVAL_S
-            logger.warning("no login at %s:%d by %s: %s", *address, self.mechanism, error)
+            logger.warning(
+                "authentication failed at %s:%d with %s: %s", *address, self.mechanism, error
+            )
 
 
 def own_exchanges(config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> NewExchange:
@@ -120,7 +122,7 @@ def _with_unsigned_token(config: MechanismConfig, wall_clock: WallClock) -> NewE
     try:
         login = UnsecuredLogin(config.options)
     except ValueError:
-        raise config.error("an unsecuredLogin option that should be a number is none") from None
+        raise config.error("a numeric unsecuredLogin option is not a number") from None
     extensions = _extensions(config, "unsecuredLoginExtension_")
 
     async def new_exchange() -> Exchange:

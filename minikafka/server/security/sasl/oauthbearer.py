@@ -66,7 +66,7 @@ class OAuthBearerServer:
         name = found.principal.name
         if acts_as not in ("", name):
             raise LoginRefused(
-                f"{name!r} wants to act as another",
+                f"an authorization id that differs from the user {name!r}",
                 f"Authentication failed: Client requested an authorization id ({acts_as[:255]}) "
                 f"that is different from the token's principal name ({name[:255]})",
             )
@@ -83,16 +83,16 @@ def bearer_of(
     name = claims.get(name_claim)
     name = name.strip() if isinstance(name, str) else ""
     if not (name and name.isprintable() and len(name.encode()) <= _NAME_MAX_BYTES):
-        raise InvalidToken(f"it has no name in the claim {name_claim}")
+        raise InvalidToken(f"the claim {name_claim} contains no valid name")
     expires_ms = time_claim_ms(claims, "exp")
     if expires_ms is None:
-        raise InvalidToken("it lacks the claim exp")
+        raise InvalidToken("the claim exp is missing")
     if wall_ms - skew_ms >= expires_ms:
-        raise InvalidToken(f"that of {name!r} has expired")
+        raise InvalidToken(f"the token of {name!r} has expired")
     if wall_ms + skew_ms < (time_claim_ms(claims, "nbf") or 0):
-        raise InvalidToken(f"that of {name!r} is not valid yet")
+        raise InvalidToken(f"the token of {name!r} is not valid yet")
     if (time_claim_ms(claims, "iat") or 0) > expires_ms:
-        raise InvalidToken("it expires before it was issued")
+        raise InvalidToken("the token expires before it was issued")
     return Authenticated(KafkaPrincipal("User", name), expires_wall_ms=expires_ms)
 
 
@@ -105,5 +105,5 @@ def time_claim_ms(claims: Mapping[str, Any], name: str) -> int | None:
     if seconds is None:
         return None
     if type(seconds) not in (int, float) or not 0 <= seconds < _LATEST_S:
-        raise InvalidToken(f"its claim {name} is no time")
+        raise InvalidToken(f"the claim {name} is not a valid timestamp")
     return int(seconds * 1000)

@@ -80,7 +80,7 @@ class ScramCredentials:
         if token is None or not self._token_secret:
             raise LoginRefused("an unknown delegation token")
         if is_expired(token, wall_ms):
-            raise LoginRefused(f"the delegation token {token_id} has expired")
+            raise LoginRefused(f"the expired delegation token {token_id}")
         if (token_id, mechanism) not in self._token_keys:
             self._token_keys = {k: keys for k, keys in self._token_keys.items() if k[0] in tokens}
             password = b64encode(token_hmac(self._token_secret, token_id))

@@ -71,14 +71,14 @@ class JwtValidator(NamedTuple):
         named = [key for key in self.source.current() if header.get("kid") in (None, key.key_id)]
         if not named:
             self.source.key_is_missing()
-            raise InvalidToken("its key is not among those that the provider signs with")
+            raise InvalidToken("the token's key id is not in the provider's JWKS")
         for key in named:
             if header.get("alg") in key.algorithms:
                 # A token without a key id may match another key.
                 with suppress(jwt.InvalidSignatureError):
                     claims = self._verified_claims(token, key)
                     return bearer_of(claims, self.name_claim, wall_ms, self.skew_ms)
-        raise InvalidToken("the provider has not signed it")
+        raise InvalidToken("the token's signature does not match the provider's keys")
 
     def _verified_claims(self, token: str, key: VerificationKey) -> dict[str, Any]:
         try:
@@ -113,7 +113,7 @@ def read_key_set(document: bytes) -> list[VerificationKey]:
         keys = json.loads(document)["keys"]
         return [key for jwk in keys for key in _usable(jwk)]
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        raise ValueError("it is no JSON Web Key Set") from None
+        raise ValueError("the document is not a JSON Web Key Set") from None
 
 
 def _usable(jwk: dict[str, Any]) -> Iterator[VerificationKey]:

@@ -52,7 +52,9 @@ class TokenRetriever:
                 self._retrieval = self._scope.spawn(self._retrieve(), "get a token")
             await asyncio.wait([self._retrieval], timeout=1 if self._is_valid() else None)
         if not self._is_valid():
-            raise AuthenticationFailed(f"no token from {self._endpoint.shown}: {self._failure}")
+            raise AuthenticationFailed(
+                f"failed to get a token from {self._endpoint.shown}: {self._failure}"
+            )
         return self._token
 
     def _is_valid(self) -> bool:
@@ -64,11 +66,11 @@ class TokenRetriever:
             token = content.decode() if self._endpoint.path else json.loads(content)["access_token"]
             expires_ms = time_claim_ms(read_token(token.strip())[1], "exp") or 0
             self._token, self._expires_ms = token.strip(), expires_ms
-            self._failure = "the one that it has is expired"
+            self._failure = "the token has expired"
         except (OSError, InvalidToken) as error:
             self._failure = str(error)
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-            self._failure = "its answer holds none"
+            self._failure = "the response contains no token"
         else:
             now_ms = self._wall_clock.now_ms()
             self._renew_at_ms = now_ms + int(_REUSED_SHARE * (expires_ms - now_ms))

@@ -33,14 +33,18 @@ class UnsecuredValidator:
         """Check an unsigned token's claims, and return its principal or raise `InvalidToken`."""
         header, claims, signature = read_token(token)
         if header.get("alg") != "none" or signature:
-            raise InvalidToken("it is signed, and this listener has no validator for that")
+            raise InvalidToken(
+                "the token is signed, but this listener has no validator for signed tokens"
+            )
         found = bearer_of(claims, self._name_claim, wall_ms, self._skew_ms)
         if (time_claim_ms(claims, "iat") or 0) > wall_ms + self._skew_ms:
-            raise InvalidToken("it was issued in the future")
+            raise InvalidToken("the token was issued in the future")
         claimed = claims.get(self._scope_claim)
         scope = claimed if isinstance(claimed, list) else [claimed]
         if any(required not in scope for required in self._required_scope):
-            raise InvalidToken("it lacks a scope", f"[{', '.join(self._required_scope)}]")
+            raise InvalidToken(
+                "the token lacks a required scope", f"[{', '.join(self._required_scope)}]"
+            )
         return found
 
 
@@ -75,9 +79,9 @@ def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
         *encoded, signature = token.split(".", 2)
         header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)
     except (ValueError, RecursionError):
-        raise InvalidToken("it is no JWT") from None
+        raise InvalidToken("the token is not a JWT") from None
     if not (isinstance(header, dict) and isinstance(claims, dict)):
-        raise InvalidToken("it is no JWT")
+        raise InvalidToken("the token is not a JWT")
     return header, claims, signature
 
 

@@ -62,10 +62,10 @@ class SslContexts:
         try:
             subject = read_certificate(certificate).subject
         except DerError as error:
-            raise HandshakeRefused(f"its certificate cannot be read: {error}") from None
+            raise HandshakeRefused(f"the client's certificate cannot be read: {error}") from None
         name = self._mapper.name_of(subject)
         if name is None:
-            raise HandshakeRefused(f"none of ssl.principal.mapping.rules fits {subject!r}")
+            raise HandshakeRefused(f"no rule in ssl.principal.mapping.rules matches {subject!r}")
         return KafkaPrincipal("User", name)
 
     def require_handshake_with(self, other: "SslContexts") -> None:

@@ -26,7 +26,7 @@ class Element(NamedTuple):
     def children(self, tag: int = SEQUENCE) -> "list[Element]":
         """Return the nested values. Raises `DerError` if this value does not have `tag`."""
         if self.tag != tag:
-            raise DerError(f"a value with tag {self.tag:#x} where {tag:#x} belongs")
+            raise DerError(f"found DER tag {self.tag:#x}, expected {tag:#x}")
         found, position = [], 0
         while position < len(self.content):
             found.append(read_element(self.content, position))
@@ -37,7 +37,7 @@ class Element(NamedTuple):
         """Return the two values of a sequence. Raises `DerError` if there are not exactly two."""
         children = self.children()
         if len(children) != 2:
-            raise DerError(f"{len(children)} values where two belong")
+            raise DerError(f"found {len(children)} DER values, expected two")
         return children[0], children[1]
 
     def oid(self) -> str:
@@ -45,7 +45,7 @@ class Element(NamedTuple):
         content = self.content
         is_whole = 0 < len(content) <= _OID_MAX_BYTES and not content[-1] & _MORE
         if self.tag != OBJECT_IDENTIFIER or not is_whole:
-            raise DerError("no object identifier where one belongs")
+            raise DerError("expected a DER object identifier")
         arcs, arc = [], 0
         for byte in content:
             arc = arc << 7 | byte & ~_MORE
@@ -60,13 +60,13 @@ def read_element(data: bytes, position: int = 0) -> Element:
     """Parse the DER value that starts at `position`. Raises `DerError` if it is malformed."""
     start = position + 2
     if start > len(data):
-        raise DerError("a value is cut short")
+        raise DerError("a DER value is truncated")
     tag, size = data[position:start]
     if tag & _LONG_TAG == _LONG_TAG or size == _MORE:
-        raise DerError("a long tag, or a value without a length")
+        raise DerError("long DER tags and indefinite lengths are not supported")
     if size > _MORE:
         start += size - _MORE
         size = int.from_bytes(data[position + 2 : start])
     if start + size > len(data):
-        raise DerError("a value is cut short")
+        raise DerError("a DER value is truncated")
     return Element(tag, data[start : start + size], data[position : start + size])

@@ -40,7 +40,7 @@ class SslFactory:
             self.contexts = SslContexts(config, read_stores(config))
             if self._is_between_brokers:
                 if not self.contexts.stores.keys:
-                    raise SecurityConfigError("it is the one between brokers, and has no key store")
+                    raise SecurityConfigError("an inter-broker listener needs a key store")
                 self.contexts.require_handshake_with(self.contexts)
         self._remark()
 
@@ -96,14 +96,14 @@ class SslFactory:
             if is_starting:
                 self.is_closed = wanted.admission != self.contexts.config.admission
             if self.is_closed:
-                logger.error("%s; it refuses all clients", error)
+                logger.error("%s; the listener rejects all clients", error)
             else:
-                logger.error("%s; it goes on with the stores and settings that it had", error)
+                logger.error("%s; the listener keeps its previous stores and settings", error)
             return
         self.is_closed = False
         if renewed is not self.contexts:
             self.contexts = renewed
-            logger.info("the listener %s has new TLS stores or settings", self._listener)
+            logger.info("reloaded the TLS stores and settings of listener %s", self._listener)
             self._remark()
 
     def _remark(self) -> None:
@@ -124,16 +124,17 @@ def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
     """
     before, after, config = present.stores, renewed.stores, renewed.config
     if bool(before.keys) != bool(after.keys):
-        raise SecurityConfigError("a key store is neither added nor removed without a restart")
+        raise SecurityConfigError("adding or removing a key store requires a restart")
     if after.trusted and not before.trusted:
-        raise SecurityConfigError("a trust store is not added without a restart")
+        raise SecurityConfigError("adding a trust store requires a restart")
     if before.trusted and not after.trusted:  # The broker would then trust all public CAs.
-        raise SecurityConfigError("a trust store is not removed without a restart")
+        raise SecurityConfigError("removing a trust store requires a restart")
     old, new = ([entry.chain[0] for entry in stores.keys] for stores in (before, after))
     old_subjects, new_subjects = ({each.subject.lower() for each in own} for own in (old, new))
     if old_subjects != new_subjects and not config.allow_dn_changes:
         raise SecurityConfigError(
-            f"the new certificate is for {new[0].subject}, the present one for {old[0].subject} "
+            f"the new certificate is for {new[0].subject}, but the current certificate is for "
+            f"{old[0].subject} "
             "(see ssl.allow.dn.changes)"
         )
     old_names, new_names = (
@@ -141,6 +142,6 @@ def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
     )
     if not old_names <= new_names and not config.allow_san_changes:
         raise SecurityConfigError(
-            "the new certificate lacks alternative names of the present one "
+            "the new certificate lacks subject alternative names that the current certificate has "
             "(see ssl.allow.san.changes)"
         )

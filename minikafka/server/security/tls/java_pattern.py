@@ -51,7 +51,7 @@ def compile_java(pattern: str) -> re.Pattern[str]:
     translator = _Translator(unquoted)
     translated = translator.alternatives()
     if translator.take(")"):
-        raise re.error("a parenthesis is closed that was not opened")
+        raise re.error("unmatched closing parenthesis")
     try:
         return re.compile(translated, re.ASCII)
     except OverflowError as error:
@@ -169,5 +169,5 @@ def _property(name: str) -> str:
             codes = list(run)
             ranges += rf"\U{codes[0]:08x}-\U{codes[-1]:08x}"
     if not ranges:
-        raise re.error(f"the property {name} is not known here")
+        raise re.error(f"the character property {name} is not supported")
     return ranges

@@ -54,19 +54,19 @@ def _entries(content: bytes, password: str | None) -> list[_Entry]:
     reader.take(len(MAGIC))
     version = reader.number(4)
     if version not in (1, 2):
-        raise StoreError(f"it is JKS of the unknown version {version}")
+        raise StoreError(f"the file has the unsupported JKS version {version}")
     entries = [reader.entry(version) for _ in range(reader.number(4))]
     checked = content[: reader.position]
     digest = reader.take(_DIGEST_BYTES)
     if password is not None and not compare_digest(digest, _digest(password, _WHITENER + checked)):
-        raise StoreError("the password is wrong, or the file is damaged")
+        raise StoreError("the password is wrong, or the file is corrupt")
     return entries
 
 
 def _recover_key(protected: bytes, password: str) -> bytes:
     algorithm, encrypted = read_element(protected).pair()
     if [each.oid() for each in algorithm.children()[:1]] != [_KEY_PROTECTOR]:
-        raise StoreError("its key is protected in an unknown way")
+        raise StoreError("the private key is encrypted with an unsupported algorithm")
     data = encrypted.content
     block, hidden = data[:_DIGEST_BYTES], data[_DIGEST_BYTES:-_DIGEST_BYTES]
     stream = bytearray()
@@ -75,7 +75,7 @@ def _recover_key(protected: bytes, password: str) -> bytes:
         stream += block
     key = bytes(a ^ b for a, b in zip(hidden, stream, strict=False))
     if not compare_digest(data[-_DIGEST_BYTES:], _digest(password, key)):
-        raise StoreError("the password of its key (ssl.key.password) is wrong")
+        raise StoreError("the private key's password (ssl.key.password) is wrong")
     return key
 
 
@@ -97,14 +97,14 @@ class _Reader:
         if tag == _TRUSTED_ENTRY:
             return None, (self._certificate(version),)
         if tag != _KEY_ENTRY:
-            raise StoreError(f"it has an entry of the unknown kind {tag}")
+            raise StoreError(f"the file has an entry of the unknown type {tag}")
         protected = self._sized(4)
         return protected, tuple(self._certificate(version) for _ in range(self.number(4)))
 
     def take(self, size: int) -> bytes:
         start, self.position = self.position, self.position + size
         if self.position > len(self._content):
-            raise StoreError("it is cut short")
+            raise StoreError("the file is truncated")
         return self._content[start : self.position]
 
     def number(self, size: int) -> int:

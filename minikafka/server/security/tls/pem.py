@@ -36,10 +36,10 @@ def read_keys(content: bytes) -> list[KeyEntry]:
         if label.endswith(b"PRIVATE KEY")
     ]
     if len(keys) != 1:
-        raise StoreError(f"it has {len(keys)} private keys, and needs one")
+        raise StoreError(f"found {len(keys)} private keys, expected exactly one")
     chain = read_trusted(content)
     if not chain:
-        raise StoreError("it has no certificate for its key")
+        raise StoreError("found no certificate for the private key")
     return [KeyEntry(keys[0], tuple(chain))]
 
 
@@ -65,4 +65,4 @@ def _blocks(content: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
         try:
             yield label, headers, binascii.a2b_base64(b"".join(body.split()), strict_mode=True)
         except binascii.Error:
-            raise StoreError(f"its {label.decode()} is not base64") from None
+            raise StoreError(f"the {label.decode()} block is not valid base64") from None

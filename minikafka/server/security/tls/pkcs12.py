@@ -44,7 +44,7 @@ def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[C
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.serialization.pkcs12 import load_key_and_certificates
     except ImportError:
-        raise StoreError(f"it is PKCS12, which needs {install_hint('security')}") from None
+        raise StoreError(f"reading a PKCS12 store requires {install_hint('security')}") from None
     secret = None if password is None else password.encode(errors="replace")
     try:
         # Ignore the warning about BER encoding, which BouncyCastle uses.
@@ -52,9 +52,9 @@ def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[C
             key, own, rest = load_key_and_certificates(content, secret)
     except ValueError:
         raise StoreError(
-            "it is PKCS12, which needs its password"
+            "a PKCS12 store requires a password"
             if password is None
-            else "the password is wrong, its key has another, or the file is damaged"
+            else "the password is wrong, the key has a different password, or the file is corrupt"
         ) from None
     der, pem = serialization.Encoding.DER, serialization.Encoding.PEM
     others = [read_certificate(each.public_bytes(der)) for each in rest]

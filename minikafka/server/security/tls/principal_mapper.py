@@ -75,7 +75,7 @@ def _rule(java_pattern: str, replacement: str, case: str) -> _Rule:
         elif name in pattern.groupindex:
             parts.append(pattern.groupindex[name])
         elif digits or name or plain == "$":
-            raise re.error("the replacement has a $ that names no group")
+            raise re.error("the replacement has a $ that does not refer to a group")
         else:
             parts.append(escaped or plain)
     return _Rule(pattern, tuple(parts), case)

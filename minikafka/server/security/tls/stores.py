@@ -19,7 +19,7 @@ from minikafka.server.security.tls.der import DerError
 from minikafka.server.security.tls.entries import KeyEntry, StoreError
 
 _STORE_MAX_BYTES: Final = 16 << 20
-_NO_FORMAT: Final = "it is neither JKS, PKCS12 nor PEM"
+_NO_FORMAT: Final = "the store is not in JKS, PKCS12 or PEM format"
 
 
 class Stores(NamedTuple):
@@ -74,17 +74,17 @@ def load_trusted(context: ssl.SSLContext, stores: Stores, config: SslConfig) -> 
 
 def _require_consistent(config: SslConfig) -> None:
     if bool(config.keystore_key) != bool(config.keystore_certificate_chain):
-        fault = "ssl.keystore.key and ssl.keystore.certificate.chain need each other"
+        fault = "ssl.keystore.key and ssl.keystore.certificate.chain must be set together"
     elif config.keystore_key and config.keystore_location:
-        fault = "ssl.keystore.key and ssl.keystore.location exclude each other"
+        fault = "ssl.keystore.key and ssl.keystore.location cannot both be set"
     elif config.truststore_certificates and config.truststore_location:
-        fault = "ssl.truststore.certificates and ssl.truststore.location exclude each other"
+        fault = "ssl.truststore.certificates and ssl.truststore.location cannot both be set"
     elif config.keystore_password and not (config.keystore_location or config.keystore_key):
-        fault = "ssl.keystore.password is set, but no ssl.keystore.location"
+        fault = "ssl.keystore.password is set without ssl.keystore.location"
     elif config.truststore_password and not (
         config.truststore_location or config.truststore_certificates
     ):
-        fault = "ssl.truststore.password is set, but no ssl.truststore.location"
+        fault = "ssl.truststore.password is set without ssl.truststore.location"
     else:
         return
     raise SecurityConfigError(fault)
@@ -100,7 +100,7 @@ def _read_keys(config: SslConfig) -> list[KeyEntry]:
     if content.startswith(jks.MAGIC):
         key_password = config.key_password or password
         if key_password is None:
-            raise StoreError("it is JKS, which needs ssl.keystore.password")
+            raise StoreError("a JKS key store requires ssl.keystore.password")
         keys = jks.read_keys(content, password, key_password)
     elif pkcs12.is_pkcs12(content):
         keys = pkcs12.read_keys(content, password)
@@ -109,7 +109,7 @@ def _read_keys(config: SslConfig) -> list[KeyEntry]:
     else:
         raise StoreError(_NO_FORMAT)
     if not keys:
-        raise StoreError("it has no private key with a certificate")
+        raise StoreError("the store contains no private key with a certificate")
     return keys
 
 
@@ -129,7 +129,7 @@ def _read_trusted(config: SslConfig) -> list[Certificate]:
     else:
         raise StoreError(_NO_FORMAT)
     if not trusted:
-        raise StoreError("it has no certificate")
+        raise StoreError("the store contains no certificate")
     return trusted
 
 
@@ -140,7 +140,9 @@ def _read_file(path: str) -> bytes:
     """
     status = os.stat(path)  # noqa: PTH116  # Importing pathlib would add 4 ms to startup.
     if not stat.S_ISREG(status.st_mode) or status.st_size > _STORE_MAX_BYTES:
-        raise StoreError(f"it is not a file of at most {_STORE_MAX_BYTES >> 20} MiB")
+        raise StoreError(
+            f"the store must be a regular file of at most {_STORE_MAX_BYTES >> 20} MiB"
+        )
     with open(path, "rb") as file:  # noqa: PTH123  # As above.
         return file.read(_STORE_MAX_BYTES)
 
@@ -150,7 +152,7 @@ def _reading(name: str) -> Iterator[None]:
     try:
         yield
     except DerError as error:
-        raise SecurityConfigError(f"{name}: it is damaged: {error}") from None
+        raise SecurityConfigError(f"{name}: the store is corrupt: {error}") from None
     except OSError as error:
         raise SecurityConfigError(f"{name}: {error.strerror}") from None
     except ValueError as error:  # This is a StoreError or an invalid path.
@@ -165,7 +167,7 @@ def _as_path(content: bytes) -> Iterator[str]:
         with os.fdopen(writing, "wb", buffering=0) as pipe:
             os.set_blocking(writing, False)
             if pipe.write(content) != len(content):
-                raise StoreError("its chain of certificates is too long")
+                raise StoreError("the certificate chain is too long")
         yield f"/dev/fd/{reading}"
     finally:
         os.close(reading)
@@ -177,8 +179,8 @@ def _why_not_loaded(entry: KeyEntry, error: Exception) -> str:
     For a key read from a pipe, `ssl` often reports only a failed seek.
     """
     if reason := getattr(error, "reason", None):
-        return f"OpenSSL refuses it: {reason}"
-    mismatch = f"its key does not belong to its first certificate, {entry.chain[0].subject}"
+        return f"OpenSSL rejected the key store: {reason}"
+    mismatch = f"the private key does not match the first certificate, {entry.chain[0].subject}"
     if b"ENCRYPTED" in entry.key_pem:
         return f"ssl.key.password is wrong or missing, or {mismatch}"
     return mismatch

@@ -71,7 +71,7 @@ def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
             raise SecurityConfigError(f"ssl.enabled.protocols: {name} is not TLSv1.2 or TLSv1.3")
     for name in suites:
         if name not in _OF_TLS_13 and not _JAVAS_FORM.fullmatch(name):
-            raise SecurityConfigError(f"ssl.cipher.suites: {name} is not Java's name of a suite")
+            raise SecurityConfigError(f"ssl.cipher.suites: {name} is not a Java cipher suite name")
     named = suites or (*_OF_TLS_13, *_FORWARD_SECRET)
     of_tls_12 = tuple(_OF_TLS_12[name] for name in named if name in _OF_TLS_12)
     of_tls_13 = _OF_TLS_13.intersection(named)
@@ -79,14 +79,15 @@ def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
     versions = tuple(_VERSIONS[name] for name in protocols or _VERSIONS if has_suites.get(name))
     if not versions:
         raise SecurityConfigError(
-            "ssl.enabled.protocols and ssl.cipher.suites leave no suite of TLSv1.2 or TLSv1.3"
+            "ssl.enabled.protocols and ssl.cipher.suites do not enable any TLSv1.2 or TLSv1.3 "
+            "cipher suite"
         )
     remarks = []
     if lacking := [name for name in named if name not in _OF_TLS_12 and name not in _OF_TLS_13]:
-        remarks.append(f"ssl.cipher.suites: not offered here: {', '.join(lacking)}")
+        remarks.append(f"ssl.cipher.suites: ignoring unsupported suites: {', '.join(lacking)}")
     if ssl.TLSVersion.TLSv1_3 in versions and of_tls_13 != _OF_TLS_13:
         remarks.append(
-            "ssl.cipher.suites: Python cannot choose among the suites of TLSv1.3; also offered: "
-            + ", ".join(sorted(_OF_TLS_13 - of_tls_13))
+            "ssl.cipher.suites: Python cannot restrict TLSv1.3 cipher suites, so these are also "
+            "enabled: " + ", ".join(sorted(_OF_TLS_13 - of_tls_13))
         )
     return Suites(versions, of_tls_12, tuple(remarks))
