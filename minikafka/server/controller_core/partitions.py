@@ -90,8 +90,7 @@ def _more_partitions(
         # Internal topics cannot grow (ADR 15).
         raise _invalid_count(
             f"Cannot add partitions to {topic.name}: its {present} partition(s) determine where "
-            "each group or "
-            "transaction is stored, so existing data would no longer be found. "
+            "each group or transaction is stored, so existing data would no longer be found. "
             f"Set {INTERNAL_TOPICS[topic.name]} before the topic is created."
         )
     additional = wanted.count - present

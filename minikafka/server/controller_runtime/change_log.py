@@ -135,8 +135,7 @@ def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator
     if others := told[PARTITIONS_NAMED:]:
         yield (
             "%d more partitions changed: %d with a new leader (%d by unclean election), %d "
-            "without a leader, "
-            "%d with a new ISR",
+            "without a leader, %d with a new ISR",
             len(others),
             sum(each.leader >= 0 for each in others),
             sum(each.leader_recovery_state == _UNCLEAN for each in others),

@@ -113,8 +113,7 @@ class LogDirectories:
                 text = (
                     f"{path} is empty, and a log directory with {count} partitions of this broker "
                     "is missing. Check that the disk is mounted. If you replaced the disk, "
-                    "format it with: "
-                    "minikafka storage format --ignore-formatted"
+                    "format it with: minikafka storage format --ignore-formatted"
                 )
                 if not self._directories:
                     raise StorageError(text)

@@ -212,8 +212,7 @@ def _name_features_to_raise(image: MetadataImage) -> None:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())
         logger.info(
             "this version supports higher feature levels than the cluster uses; after upgrading "
-            "all nodes, run: "
-            "minikafka cluster features --upgrade %s",
+            "all nodes, run: minikafka cluster features --upgrade %s",
             wanted,
         )
 

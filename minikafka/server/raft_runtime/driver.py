@@ -238,8 +238,7 @@ class RaftDriver:
             return
         reason = (
             "a controller denied access to this node: its principal on the controller listener "
-            "must be "
-            "in that controller's super.users or have the CLUSTER_ACTION permission"
+            "must be in super.users or have the CLUSTER_ACTION permission"
         )
         if self._node.initial_high_watermark < 0:
             raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, reason)

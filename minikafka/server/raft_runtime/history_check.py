@@ -197,8 +197,7 @@ class HistoryCheck:
         ):
             raise HistoryConflictError(
                 f"node {node_id} is leader without the batch at offset {ours.base_offset} of "
-                "epoch "
-                f"{ours.partition_leader_epoch}"
+                f"epoch {ours.partition_leader_epoch}"
             )
         self._checked_leader = node_id, fetch.epoch
         return fetch._replace(compared=None)
@@ -266,8 +265,7 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
     shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     return (
         f"the quorum's metadata conflicts with this node's committed metadata: {evidence}. This "
-        "node "
-        f"has kept its own metadata (topics: {shown or 'none'}). Voters with "
+        f"node has kept its own metadata (topics: {shown or 'none'}). Voters with "
         "empty disks have probably elected each other, after controller.quorum.voters was changed "
         "or disks were replaced. Stop all nodes and empty the directories of those whose metadata "
         "you do not want. Start the others, then only as many empty voters as a majority needs, "

@@ -128,8 +128,7 @@ def prepare_storage(
         if cluster_id is None and not is_sole_voter(settings):
             raise StorageError(
                 f"{settings.log_dirs[0]}: the directory is empty and this node is not the only "
-                "voter, "
-                "so the cluster id must be specified with --cluster-id."
+                "voter, so the cluster id must be specified with --cluster-id."
             )
     cluster_id = cluster_id or uuid_text(random_uuid(random))
     metas, unformatted = {}, {}

@@ -184,7 +184,7 @@ def test_metadata_is_not_lost_by_a_downgrade(bench: Any) -> None:
 def test_eligible_leaders_need_records_that_know_them(bench: Any) -> None:
     update(bench, (ELR, 0, SAFE))
     bench.image.features["metadata.version"] = 22
-    assert refusal(bench, (ELR, 1, UP)).endswith("It needs metadata.version 23.")
+    assert refusal(bench, (ELR, 1, UP)).endswith("It requires metadata.version 23 or higher.")
 
 
 def test_every_node_must_support_it(bench: Any) -> None:

@@ -121,7 +121,9 @@ def test_what_maps_groups_to_partitions_stays(bench: Any, topic: str, setting: s
     for is_trial in (True, False):
         result = grow(bench, 3, name=topic, validate_only=is_trial)
         assert result.error_code == 37
-        assert result.error_message.startswith(f"{topic} keeps its 2 partition(s)")
+        assert result.error_message.startswith(
+            f"Cannot add partitions to {topic}: its 2 partition(s)"
+        )
         assert setting in result.error_message
     assert len(bench.image.topics[topic].partitions) == 2
 

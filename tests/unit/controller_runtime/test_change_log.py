@@ -44,7 +44,7 @@ async def test_secrets_are_changed_and_not_told(
     await node.host.handle(request, 0, "tool", ALICE)
     assert "ssl.key.password=[hidden]" in caplog.text
     assert "max.connections=9" in caplog.text
-    assert f"the SCRAM-SHA-256 credential of user bob is set{BY_ALICE}" in caplog.text
+    assert f"the SCRAM-SHA-256 credential of user bob was set{BY_ALICE}" in caplog.text
     assert "secret" not in "".join(caplog.messages)
 
 
@@ -71,8 +71,8 @@ async def test_rights_come_and_go(node: Any, caplog: pytest.LogCaptureFixture) -
     await node.host.handle(delete_acls.DeleteAclsRequest(filters=[everything]), 3, "tool", ALICE)
     told = f"ALLOW User:bob from * to READ on TOPIC orders (LITERAL){BY_ALICE}"
     assert caplog.messages == [
-        f"ACL is created: {told} (CreateAcls)",
-        f"ACL is deleted: {told} (DeleteAcls)",
+        f"created ACL: {told} (CreateAcls)",
+        f"deleted ACL: {told} (DeleteAcls)",
     ]
 
 
@@ -83,7 +83,7 @@ async def test_many_partitions_that_lose_their_leader_take_few_lines(
     caplog.clear()
     node.host.fence_dead_broker(1, node.quorum.image.brokers[1].epoch)
     fenced, first, *named, others = caplog.messages
-    assert fenced == "broker 1 is fenced; the process of broker 1 has ended"
+    assert fenced == "broker 1 is fenced; the process of broker 1 has exited"
     assert first.startswith("partition t-0: leader 1 -> none in epoch 1")
     assert len(named) == PARTITIONS_NAMED - 1
-    assert others.startswith("490 more partitions change: 0 get a leader")
+    assert others.startswith("490 more partitions changed: 0 with a new leader")

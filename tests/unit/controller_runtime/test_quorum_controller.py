@@ -63,7 +63,7 @@ async def test_what_the_disk_has_no_room_for_is_refused_and_leaves_nothing(make_
     end_offset = node.quorum.log_end_offset
     node.disk.is_full = True
     for _ in range(2):
-        with pytest.raises(KafkaError, match="no room for the metadata log") as refused:
+        with pytest.raises(KafkaError, match="disk space for the metadata log") as refused:
             await node.create("orders")
         assert refused.value.code == ErrorCode.KAFKA_STORAGE_ERROR
     await node.heartbeat()  # writes nothing, so it needs no room

@@ -73,7 +73,7 @@ def test_what_a_provider_may_read(secrets: Path) -> None:
         ("", {"file.param.allowed.paths": "relative"}, "absolute"),
         ("", {"dir.param.allowed.paths": "/nope"}, "exists"),
         ("", {"env.param.allowlist.pattern": "["}, "regular expression"),
-        ("${env:a:RACK}", {}, "no path"),
+        ("${env:a:RACK}", {}, "cannot have a path"),
         ("${env:RACK}", {"env.class": "com.example.Vault"}, "Java classes cannot be loaded"),
     ],
 )

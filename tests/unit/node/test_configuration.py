@@ -93,7 +93,7 @@ def test_what_cannot_be_read_is_refused_with_its_cause(
 
 
 def test_an_empty_file_starts_no_node_on_defaults() -> None:
-    with pytest.raises(PropertiesError, match="sets nothing"):
+    with pytest.raises(PropertiesError, match="contains no settings"):
         load({})
     assert load({}, ["node.id=3"]).values == {"node.id": "3"}
     assert load(None).values == {}

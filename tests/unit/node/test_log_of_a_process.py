@@ -71,10 +71,10 @@ def test_sighup_stops_it_in_order_and_the_log_tells_all_as_json(tmp_path: Path, 
     messages = [json.loads(line)["message"] for line in log.splitlines()]
     by = "; by User:ANONYMOUS from 127.0.0.1, client "
     assert {
-        f"topic orders is created with 2 partitions, replication factor 1{by}peer (CreateTopics)",
-        f"configs of topic orders are changed: retention.ms=5{by}peer (CreateTopics)",
-        rf"topic orders is deleted with its 2 partitions{by}ops\n\x1b (DeleteTopics)",
-        "stops on SIGHUP",
+        f"created topic orders with 2 partitions, replication factor 1{by}peer (CreateTopics)",
+        f"changed configs of topic orders: retention.ms=5{by}peer (CreateTopics)",
+        rf"deleted topic orders with 2 partitions{by}ops\n\x1b (DeleteTopics)",
+        "received SIGHUP, starting graceful shutdown",
     } <= set(messages)
 
 

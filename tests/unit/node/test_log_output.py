@@ -68,8 +68,8 @@ def test_a_flood_is_counted_and_hides_nothing_else(to_file: LogOutput, tmp_path:
     assert text.count("INFO topic t") == log_output.LINES_PER_KIND
     assert len(re.findall(r"INFO h:\d+ closed: HTTP", text)) == log_output.LINES_PER_REASON
     assert "closed: too large" in text
-    assert "800 similar lines were left out, the last: topic t999" in text
-    assert "990 similar lines were left out, the last: h:999 closed: HTTP" in text
+    assert "suppressed 800 similar lines; the last was: topic t999" in text
+    assert "suppressed 990 similar lines; the last was: h:999 closed: HTTP" in text
     assert text.endswith("topic later (minikafka.x)\n")
 
 
@@ -84,7 +84,7 @@ def test_what_nobody_reads_is_bounded_and_counted(is_blocking: bool) -> None:
         read_count = dropped_count = 0
         while read_count + dropped_count < 1000:
             line = reader.readline()
-            found = re.search(rb"(\d+) lines were dropped", line)
+            found = re.search(rb"dropped (\d+) log lines", line)
             read_count += found is None
             dropped_count += int(found[1]) if found else 0
             output._tell_dropped()  # as the loop's timer does

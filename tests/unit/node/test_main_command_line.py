@@ -31,11 +31,11 @@ def test_port() -> None:
         (["--nope"], "unknown option --nope"),
         (["-x"], "unknown option -x"),
         (["--dev=1"], "unknown option --dev=1"),
-        (["--override"], "--override wants a value"),
-        (["a", "b"], "one file at most"),
-        (["--port", "x"], "up to 65535"),
-        (["--port", "65536"], "up to 65535"),
-        (["--port", "1", "a"], "does not go with a file"),
+        (["--override"], "--override requires a value"),
+        (["a", "b"], "at most one configuration file"),
+        (["--port", "x"], "from 0 to 65535"),
+        (["--port", "65536"], "from 0 to 65535"),
+        (["--port", "1", "a"], "cannot be used with a configuration file"),
     ],
 )
 def test_words_that_make_no_command(words: list[str], text: str) -> None:

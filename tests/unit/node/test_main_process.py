@@ -110,8 +110,8 @@ def test_it_starts_answers_and_stops(loop: str) -> None:
         process.send_signal(signal.SIGTERM)
         code, errors = ended(process)
     assert code == 0
-    assert errors.count("no.such.key: ignored") == 1
-    assert errors.count("without effect in this version: metric.reporters") == 1
+    assert errors.count("ignoring unknown setting no.such.key") == 1
+    assert errors.count("have no effect in this version: metric.reporters") == 1
     # What harnesses made for Apache Kafka wait for.
     assert "Transitioning from RECOVERY to RUNNING" in errors
     assert re.search(r"\[KafkaRaftServer nodeId=\d+\] Kafka Server started", errors)

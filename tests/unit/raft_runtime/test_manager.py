@@ -193,7 +193,7 @@ async def test_a_cluster_of_a_later_version_is_refused(make_node: Any) -> None:
         node.quorum.append([FeatureLevelRecord(name="brand.new", feature_level=3)])
     )
     await node.stop()
-    with pytest.raises(StorageError, match=r"has finalised brand\.new 3"):
+    with pytest.raises(StorageError, match=r"has finalized brand\.new 3"):
         await make_node()
 
 

@@ -101,7 +101,7 @@ def test_a_further_directory_joins_the_cluster(tmp_path: Path) -> None:
 
 def test_an_empty_metadata_directory_is_not_a_new_cluster(tmp_path: Path) -> None:
     prepare(tmp_path / "a", tmp_path / "b")
-    with pytest.raises(StorageError, match="Is it mounted"):
+    with pytest.raises(StorageError, match="disk is mounted"):
         prepare(tmp_path / "c", tmp_path / "b")
 
 
@@ -153,7 +153,7 @@ def test_a_strange_meta_properties_is_named(tmp_path: Path, text: str) -> None:
 
 def test_one_of_several_voters_must_be_told_the_cluster(tmp_path: Path) -> None:
     voters = "1@localhost:9093,2@localhost:9094"
-    with pytest.raises(StorageError, match="which cluster is it for"):
+    with pytest.raises(StorageError, match="cluster id must be specified"):
         prepare(tmp_path / "a", controller_quorum_voters=voters)
     assert not (tmp_path / "a/meta.properties").exists()
     storage = prepare(tmp_path / "a", cluster_id="told", controller_quorum_voters=voters)
@@ -192,7 +192,7 @@ def test_a_mere_broker_begins_nothing(tmp_path: Path) -> None:
         "process_roles": "broker",
         "listeners": "PLAINTEXT://localhost:9092",
     }
-    with pytest.raises(StorageError, match="which cluster is it for"):
+    with pytest.raises(StorageError, match="cluster id must be specified"):
         prepare(tmp_path / "a", **values)
     prepare(tmp_path / "a", cluster_id="told", **values)
     assert sorted(path.name for path in (tmp_path / "a").iterdir()) == [".lock", "meta.properties"]

@@ -156,7 +156,7 @@ async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
     ]
     assert [listener.user_of(each) for each in bad] == [None] * len(bad)
     as_another = f"n,a=bob,\x01auth=Bearer {token()}\x01\x01".encode()
-    with pytest.raises(LoginRefused, match="act as another"):
+    with pytest.raises(LoginRefused, match="authorization id that differs"):
         listener.new_server().evaluate(as_another, NOW_S * 1000)
 
 

@@ -57,8 +57,8 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
     ("values", "said"),
     [
         ({"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, r"GSSAPI \(Kerberos\).* is not supported"),
-        ({"sasl.enabled.mechanisms": "plain"}, "Choose among PLAIN"),
-        ({"sasl.enabled.mechanisms": ""}, "names no mechanism"),
+        ({"sasl.enabled.mechanisms": "plain"}, "Use one of PLAIN"),
+        ({"sasl.enabled.mechanisms": ""}, "CLIENT is empty"),
         (BETWEEN_BROKERS, r"sasl.mechanism.inter.broker.protocol .*GSSAPI"),
         (
             BETWEEN_BROKERS
@@ -75,9 +75,9 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
         ({OF_PLAIN + HANDLER: JWT_VALIDATOR}, "of another mechanism"),
         ({"principal.builder.class": JAVA_PACKAGE + "ByTenant"}, "ByTenant"),
         ({OF_OAUTH + "sasl.oauthbearer.jwt.validator.class": JAVA_PACKAGE + "Lax"}, "Lax"),
-        ({JWKS: "file:/keys"}, "unsigned tokens would be taken"),
-        ({OF_OAUTH + JWKS: "file:/keys"}, "unsigned tokens would be taken"),
-        ({HANDLER: JWT_VALIDATOR}, "unsigned tokens would be taken"),
+        ({JWKS: "file:/keys"}, "unsigned tokens would be accepted"),
+        ({OF_OAUTH + JWKS: "file:/keys"}, "unsigned tokens would be accepted"),
+        ({HANDLER: JWT_VALIDATOR}, "unsigned tokens would be accepted"),
         ({OF_OAUTH + HANDLER: JWT_VALIDATOR}, f"{JWKS} must be set"),
         ({OF_OAUTH + JAAS: f"{OAUTHBEARER} unsecuredValidatorAllowableClockSkewMs=hush;"}, "Skew"),
         (
@@ -107,7 +107,7 @@ async def test_unsigned_tokens_that_are_enabled_later_are_warned_of_once(caplog)
     security = NodeSecurity(settings, WallClock(), Scope("test", print))
     for _ in range(2):
         security.reconfigure(BrokerSettings.parse(SETTINGS))
-    assert caplog.text.count("the listener CLIENT takes unsigned tokens") == 1
+    assert caplog.text.count("the listener CLIENT accepts unsigned tokens") == 1
 
 
 def test_the_address_of_a_provider_must_be_allowed() -> None:

@@ -66,8 +66,7 @@ class NodeSasl:
         if is_quorum and login.mechanism in SCRAM_BY_NAME:
             logger.warning(
                 "%s=%s: several controllers cannot form a quorum with SCRAM, because its "
-                "credentials are in "
-                "the metadata log, which needs a quorum first",
+                "credentials are in the metadata log, which needs a quorum first",
                 _TO_CONTROLLERS,
                 login.mechanism,
             )

@@ -134,8 +134,7 @@ def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
     if old_subjects != new_subjects and not config.allow_dn_changes:
         raise SecurityConfigError(
             f"the new certificate is for {new[0].subject}, but the current certificate is for "
-            f"{old[0].subject} "
-            "(see ssl.allow.dn.changes)"
+            f"{old[0].subject} (see ssl.allow.dn.changes)"
         )
     old_names, new_names = (
         {n for each in own for n in each.alternative_names} for own in (old, new)

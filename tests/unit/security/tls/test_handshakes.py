@@ -73,11 +73,11 @@ async def test_whom_no_rule_fits_is_not_served(tmp_path: Path, caplog) -> None:
         assert await listener.principal(context_of(tmp_path, ALICE)) == "User:ALICE"
         with pytest.raises(EOFError):
             await listener.principal(context_of(tmp_path, Identity("CN=bob\nWARN", ROOT)))
-    assert r"none of ssl.principal.mapping.rules fits 'CN=bob\nWARN'" in caplog.text
+    assert r"no rule in ssl.principal.mapping.rules matches 'CN=bob\nWARN'" in caplog.text
 
 
 REFUSED = {
-    "no certificate was shown": None,
+    "no client certificate": None,
     "certificate has expired": Identity("CN=alice", ROOT, days=(-9, -1)),
     "certificate is not yet valid": Identity("CN=alice", ROOT, days=(1, 9)),
     "signed certificate": Identity("CN=alice"),
@@ -128,7 +128,7 @@ async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> 
         with pytest.raises(ssl.SSLCertVerificationError):
             await listener.principal(client_context(Identity("CN=other")))
         await eventually(lambda: not listener.server.connections)
-    assert "the other end has sent the alert: unknown ca" in caplog.text
+    assert "the peer sent a TLS alert: unknown ca" in caplog.text
 
 
 async def test_without_a_key_store_nobody_gets_in(caplog) -> None:
@@ -186,7 +186,7 @@ async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, 
         if refused is not None:
             with pytest.raises(ssl.SSLError, match="ALERT"):
                 await listener.principal(context_of(tmp_path, None, refused))
-    assert ("also offered: TLS_AES_128" in caplog.text) == (suites == "TLS_AES_256_GCM_SHA384")
+    assert ("also enabled: TLS_AES_128" in caplog.text) == (suites == "TLS_AES_256_GCM_SHA384")
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ def test_a_damaged_file_refuses_only_the_change_that_names_it(tmp_path: Path) ->
     security = NodeSecurity(settings_of(values))
     (tmp_path / "broker.pem").write_text("half")
     security.validate(settings_of(values), ["log.retention.ms"])
-    with pytest.raises(SecurityConfigError, match="neither JKS"):
+    with pytest.raises(SecurityConfigError, match="not in JKS"):
         security.validate(settings_of(values), values)
 
 
@@ -58,7 +58,7 @@ async def test_other_names_must_be_allowed(renewed: Identity, allowance: str, ca
             listener.security.validate(settings_of(renewed.inline()))
         listener.security.reconfigure(settings_of(renewed.inline()))  # as if nobody had asked
         assert await listener.shown() == BROKER.der
-        assert "it goes on with the stores" in caplog.text
+        assert "keeps its previous stores" in caplog.text
         listener.security.reconfigure(settings_of(renewed.inline() | {allowance: "true"}))
         assert await listener.shown() == renewed.der
 
@@ -117,8 +117,8 @@ ADDED = {
 @pytest.mark.parametrize(
     ("after", "said"),
     [
-        (TRUSTING, "key store is neither added nor removed"),
-        (BROKER.inline(), "trust store is not removed"),
+        (TRUSTING, "removing a key store requires a restart"),
+        (BROKER.inline(), "removing a trust store requires a restart"),
         (MUTUAL | ADDED, "the listener SSL: ssl.keystore.key"),
         (
             MUTUAL | {"listener.security.protocol.map": "CLIENT:PLAINTEXT,PLAINTEXT:PLAINTEXT"},

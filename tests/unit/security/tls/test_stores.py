@@ -100,16 +100,16 @@ async def test_every_trusted_certificate_is_an_anchor(tmp_path: Path, anchor: st
 
 BAD_STORES = {
     "password is wrong, or the file": (jks("hush-other", [LEAF]), STORE),
-    "password of its key": (jks("hush-störe", [LEAF], key_password="hush-other"), STORE | KEY),
-    "needs ssl.keystore.password": (jks("hush-störe", [LEAF]), {}),
-    "cut short": (jks("hush-störe", [LEAF])[:-30], STORE),
+    "private key's password": (jks("hush-störe", [LEAF], key_password="hush-other"), STORE | KEY),
+    "requires ssl.keystore.password": (jks("hush-störe", [LEAF]), {}),
+    "truncated": (jks("hush-störe", [LEAF])[:-30], STORE),
     "no private key": (jks("hush-störe", trusted=[ROOT]), STORE),
-    "password is wrong, its key": (LEAF.pkcs12("hush-other"), STORE),
+    "password is wrong, the key": (LEAF.pkcs12("hush-other"), STORE),
     "wrong or missing": (LEAF.key_pem("hush-key") + LEAF.pem, {}),
-    "does not belong to its first certificate": (LEAF.key_pem() + MIDDLE.pem + LEAF.pem, {}),
+    "does not match the first certificate": (LEAF.key_pem() + MIDDLE.pem + LEAF.pem, {}),
     "no certificate": (LEAF.key_pem(), {}),
     "0 private keys": (LEAF.pem, {}),
-    "neither JKS, PKCS12 nor PEM": ("hush-text", STORE),
+    "not in JKS, PKCS12 or PEM format": ("hush-text", STORE),
 }
 
 
@@ -125,7 +125,11 @@ def test_a_bad_store_ends_the_start_and_shows_no_secret(tmp_path: Path, said: st
 
 def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
-    for name, said in (("pipe", "not a file"), ("none", "No such file"), ("a\0b", "null")):
+    for name, said in (
+        ("pipe", "must be a regular file"),
+        ("none", "No such file"),
+        ("a\0b", "null"),
+    ):
         with pytest.raises(SecurityConfigError, match=said):
             NodeSecurity(settings_of({"ssl.keystore.location": f"{tmp_path}/{name}"}))
 
@@ -133,20 +137,20 @@ def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("values", "said"),
     [
-        ({"ssl.keystore.key": LEAF.key_pem()}, "need each other"),
-        (LEAF.inline() | {"ssl.keystore.location": "x"}, "exclude each other"),
-        (MUTUAL | {"ssl.truststore.location": "x"}, "exclude each other"),
-        (LEAF.inline() | {"ssl.truststore.password": "x"}, "no ssl.truststore.location"),
-        (STORE, "no ssl.keystore.location"),
+        ({"ssl.keystore.key": LEAF.key_pem()}, "must be set together"),
+        (LEAF.inline() | {"ssl.keystore.location": "x"}, "cannot both be set"),
+        (MUTUAL | {"ssl.truststore.location": "x"}, "cannot both be set"),
+        (LEAF.inline() | {"ssl.truststore.password": "x"}, "without ssl.truststore.location"),
+        (STORE, "without ssl.keystore.location"),
         (MUTUAL | {"ssl.truststore.certificates": LEAF.key_pem()}, "no certificate"),
-        ({"inter.broker.listener.name": "CLIENT"}, "no key store"),
+        ({"inter.broker.listener.name": "CLIENT"}, "needs a key store"),
         (
             {
                 "listeners": "SSL://127.0.0.1:0",
                 "listener.security.protocol.map": "SSL:SSL",
                 "security.inter.broker.protocol": "SSL",
             },
-            "SSL: it is the one between brokers",
+            "SSL: an inter-broker listener",
         ),
         (LEAF.inline() | {"inter.broker.listener.name": "CLIENT"}, "could not connect to each"),
     ],
@@ -181,7 +185,7 @@ for path in sys.argv[1:]:
     command = [sys.executable, "-B", "-c", program, tmp_path / "a.jks", tmp_path / "b.jks"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.stdout == "(KeyEntry(CN=broker),)\n"
-    assert "b.jks: it is PKCS12, which needs the extra minikafka[security]" in done.stderr
+    assert "b.jks: reading a PKCS12 store requires the extra minikafka[security]" in done.stderr
 
 
 IMAGE = {
