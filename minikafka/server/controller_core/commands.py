@@ -129,15 +129,15 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
 }
 
 
-def require_rights(request: Message, caller: Caller) -> None:
+def require_permissions(request: Message, caller: Caller) -> None:
     """Raise `CLUSTER_AUTHORIZATION_FAILED` if `caller` lacks a permission the command needs."""
     command = COMMANDS[ApiKey(request.api_key)]
     assert command.needs is not None or command.checks, "a command must declare its permissions"
-    for right in command.needs or ():
-        if caller.denial(right):
+    for permission in command.needs or ():
+        if caller.denial(permission):
             raise KafkaError(
-                right.denial,
-                f"This request requires the {right.operation.name} permission on the cluster.",
+                permission.denial,
+                f"This request requires the {permission.operation.name} permission on the cluster.",
             )
 
 

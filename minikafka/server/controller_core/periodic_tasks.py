@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.topic_image import PartitionImage
 
 UNCLEAN_INTERVAL_MS: Final = 300_000
-ELECTIONS_AT_ONCE: Final = 1000
+MAX_ELECTIONS_PER_DECISION: Final = 1000
 """The maximum number of elections per decision, so that requests can run between decisions."""
 
 
@@ -66,13 +66,13 @@ class PeriodicTasks:
         if broker is not None:
             return Decision(fence(state, broker), True, atomic=False)
         if now_ms >= self._balance_ms:
-            records = list(islice(_preferred_elections(state), ELECTIONS_AT_ONCE))
-            if len(records) < ELECTIONS_AT_ONCE:
+            records = list(islice(_preferred_elections(state), MAX_ELECTIONS_PER_DECISION))
+            if len(records) < MAX_ELECTIONS_PER_DECISION:
                 self._balance_ms = now_ms + self._balance_interval_ms
             return Decision(records, True, atomic=False)
         if now_ms >= self._unclean_ms:
-            records = list(islice(_unclean_elections(state), ELECTIONS_AT_ONCE))
-            if len(records) < ELECTIONS_AT_ONCE:
+            records = list(islice(_unclean_elections(state), MAX_ELECTIONS_PER_DECISION))
+            if len(records) < MAX_ELECTIONS_PER_DECISION:
                 self._unclean_ms = now_ms + UNCLEAN_INTERVAL_MS
             return Decision(records, True, atomic=False)
         if now_ms >= self._tokens_ms:

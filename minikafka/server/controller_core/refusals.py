@@ -21,9 +21,9 @@ def error_text(error: KafkaError) -> str | None:
 
     Return None if the message is just the error code's default, or if the error is an internal one.
     """
-    is_telling = error.message != error.code.message
+    adds_detail = error.message != error.code.message
     return (
-        error.message if is_telling and error.code is not ErrorCode.UNKNOWN_SERVER_ERROR else None
+        error.message if adds_detail and error.code is not ErrorCode.UNKNOWN_SERVER_ERROR else None
     )
 
 

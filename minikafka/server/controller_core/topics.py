@@ -62,24 +62,24 @@ def create_topics(
     by_name: dict[str, list[CreatableTopic]] = {}
     for topic in request.topics:
         by_name.setdefault(topic.name, []).append(topic)
-    named_once = [asked[0] for asked in by_name.values() if len(asked) == 1]
+    named_once = [requested[0] for requested in by_name.values() if len(requested) == 1]
     refused = [
         _refusal(name, _invalid_request("Duplicate topic name."))
-        for name, asked in by_name.items()
-        if len(asked) > 1
+        for name, requested in by_name.items()
+        if len(requested) > 1
     ]
     allowed = []
-    for asked in named_once:
-        if _may_create(context.caller, asked.name):
-            allowed.append(asked)
+    for requested in named_once:
+        if _may_create(context.caller, requested.name):
+            allowed.append(requested)
         else:
             denial = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
-            refused.append(_refusal(asked.name, denial))
+            refused.append(_refusal(requested.name, denial))
     try:
         _check_partition_count(state, allowed)
         records, results = _new_topics(state, allowed, context)
     except KafkaError as error:
-        records, results = [], [_refusal(asked.name, error) for asked in allowed]
+        records, results = [], [_refusal(requested.name, error) for requested in allowed]
     results = [_as_shown_to(context.caller, result) for result in results]
     if request.validate_only:
         records = []
@@ -108,13 +108,13 @@ def _check_partition_count(state: ControllerState, topics: list[CreatableTopic])
     This runs before replica placement, because a request can specify two billion partitions.
     """
     count = 0
-    for asked in topics:
-        if asked.assignments:
-            count += len(asked.assignments)
-        elif asked.num_partitions == DEFAULT:
+    for requested in topics:
+        if requested.assignments:
+            count += len(requested.assignments)
+        elif requested.num_partitions == DEFAULT:
             count += state.settings.num_partitions
         else:
-            count += max(asked.num_partitions, 0)
+            count += max(requested.num_partitions, 0)
     if count > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request."
@@ -132,18 +132,18 @@ def _new_topics(
     results = []
     # Describing the configs is the most expensive step, and topics often share the same configs.
     described: dict[tuple[tuple[str, str | None], ...], list[CreatableTopicConfigs]] = {}
-    for asked in topics:
+    for requested in topics:
         try:
-            partitions = _new_topic(state, asked)
+            partitions = _new_topic(state, requested)
             context.charge(len(partitions))
         except KafkaError as error:
-            results.append(_refusal(asked.name, error))
+            results.append(_refusal(requested.name, error))
         else:
-            given = tuple((config.name, config.value) for config in asked.configs)
+            given = tuple((config.name, config.value) for config in requested.configs)
             if given not in described:
                 described[given] = _describe_configs(state, given)
-            results.append(_created(state, asked, partitions, described[given]))
-            records += _topic_records(state, asked, results[-1], partitions)
+            results.append(_created(state, requested, partitions, described[given]))
+            records += _topic_records(state, requested, results[-1], partitions)
     if len(records) > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
@@ -151,26 +151,26 @@ def _new_topics(
     return records, results
 
 
-def _new_topic(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
+def _new_topic(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
     """Validate a requested topic and return its partitions.
 
     Raises `KafkaError` if it is invalid.
     """
-    _check_name(state, asked.name)
-    configs = {config.name: config.value for config in asked.configs}
+    _check_name(state, requested.name)
+    configs = {config.name: config.value for config in requested.configs}
     try:
         validate_topic_configs(configs, state.settings)
     except SettingError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
-    if asked.assignments:
-        return _assigned(state, asked)
-    replication_factor = asked.replication_factor
+    if requested.assignments:
+        return _assigned(state, requested)
+    replication_factor = requested.replication_factor
     if replication_factor != DEFAULT and replication_factor <= 0:
         raise KafkaError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             "Replication factor must be larger than 0, or -1 to use the default value.",
         )
-    count = asked.num_partitions
+    count = requested.num_partitions
     if count != DEFAULT and count <= 0:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS,
@@ -199,19 +199,19 @@ def _check_name(state: ControllerState, name: str) -> None:
         )
 
 
-def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
+def _assigned(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
     """Return the partitions of a topic that has a manual replica assignment."""
-    if asked.replication_factor != DEFAULT:
+    if requested.replication_factor != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but replication factor was not set to -1."
         )
-    if asked.num_partitions != DEFAULT:
+    if requested.num_partitions != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but numPartitions was not set to -1."
         )
     partitions: dict[int, PartitionImage] = {}
     replication_factor: int | None = None
-    for assignment in asked.assignments:
+    for assignment in requested.assignments:
         index = assignment.partition_index
         if index in partitions:
             raise invalid_assignment(
@@ -227,12 +227,12 @@ def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionIm
 
 def _created(
     state: ControllerState,
-    asked: CreatableTopic,
+    requested: CreatableTopic,
     partitions: list[PartitionImage],
     configs: list[CreatableTopicConfigs],
 ) -> CreatableTopicResult:
     return CreatableTopicResult(
-        name=asked.name,
+        name=requested.name,
         topic_id=state.new_uuid(),
         error_message=None,
         num_partitions=len(partitions),
@@ -265,17 +265,17 @@ def _describe_configs(
 
 def _topic_records(
     state: ControllerState,
-    asked: CreatableTopic,
+    requested: CreatableTopic,
     result: CreatableTopicResult,
     partitions: list[PartitionImage],
 ) -> Iterable[MetadataRecord]:
-    yield TopicRecord(name=asked.name, topic_id=result.topic_id)
-    changed = {config.name: config.value for config in asked.configs}
+    yield TopicRecord(name=requested.name, topic_id=result.topic_id)
+    changed = {config.name: config.value for config in requested.configs}
     for name, value in changed.items():
         yield ConfigRecord(
-            resource_type=TOPIC_RESOURCE, resource_name=asked.name, name=name, value=value
+            resource_type=TOPIC_RESOURCE, resource_name=requested.name, name=name, value=value
         )
-    yield from elr_records(state, (TOPIC_RESOURCE, asked.name), changed)
+    yield from elr_records(state, (TOPIC_RESOURCE, requested.name), changed)
     yield from partition_records(state, result.topic_id, partitions)
 
 
@@ -287,31 +287,31 @@ def delete_topics(
         if context.version < 3:
             raise _invalid_request("This version does not support topic deletion.")
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED)
-    asked = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
+    requested = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
     records: list[MetadataRecord] = []
     responses = []
     # A request may name thousands of topics, so duplicates are counted once in advance.
-    times = Counter((topic.name, topic.topic_id) for topic in asked)
+    times = Counter((topic.name, topic.topic_id) for topic in requested)
     named_once = {
         name for (name, topic_id), count in times.items() if topic_id == ZERO_UUID and count == 1
     }
-    identified = {topic.topic_id for topic in asked if topic.name is None}
+    identified = {topic.topic_id for topic in requested if topic.name is None}
     for name, topic_id in times:
-        state_asked = DeleteTopicState(name=name, topic_id=topic_id)
-        result = DeletableTopicResult(name=state_asked.name, topic_id=state_asked.topic_id)
+        entry = DeleteTopicState(name=name, topic_id=topic_id)
+        result = DeletableTopicResult(name=entry.name, topic_id=entry.topic_id)
         try:
-            _check_naming(state_asked, times[name, topic_id])
+            _check_naming(entry, times[name, topic_id])
             topic = _topic_to_delete(state, context.caller, result)
             context.charge(len(topic.partitions))
         except KafkaError as error:
             result.error_code = error.code
             result.error_message = error.message
         else:
-            if state_asked.name is None and topic.name in named_once:
+            if entry.name is None and topic.name in named_once:
                 continue  # The entry that names this topic is rejected, so it is not deleted.
             result.name = topic.name
             result.topic_id = topic.topic_id
-            if state_asked.name is not None and topic.topic_id in identified:
+            if entry.name is not None and topic.topic_id in identified:
                 result.error_code = ErrorCode.INVALID_REQUEST
                 result.error_message = (
                     "The provided topic name maps to an ID that was already supplied."

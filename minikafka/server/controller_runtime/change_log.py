@@ -126,13 +126,17 @@ def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
 
 def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
     """Yield log lines for partition changes, with the most serious changes first."""
-    told = [each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)]
-    told.sort(key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER))
-    for record in told[:PARTITIONS_NAMED]:
+    reported = [
+        each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)
+    ]
+    reported.sort(
+        key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER)
+    )
+    for record in reported[:PARTITIONS_NAMED]:
         topic = image.topics_by_id[record.topic_id]
         if changes := ", ".join(_differences(topic.partitions[record.partition_id], record)):
             yield "partition %s-%d: %s", topic.name, record.partition_id, changes
-    if others := told[PARTITIONS_NAMED:]:
+    if others := reported[PARTITIONS_NAMED:]:
         yield (
             "%d more partitions changed: %d with a new leader (%d by unclean election), %d "
             "without a leader, %d with a new ISR",
@@ -176,10 +180,10 @@ def _other(image: MetadataImage, record: Any) -> Line | None:
             value = "none" if record.remove else record.value
             return "set quota %s of %s to %s", record.key, ",".join(entity), value
         case _:
-            return _of_brokers(record) or _of_rights(image, record)
+            return _broker_change(record) or _security_change(image, record)
 
 
-def _of_brokers(record: Any) -> Line | None:
+def _broker_change(record: Any) -> Line | None:
     match record.api_key:
         case types.REGISTER_BROKER:
             return "broker %d is registered with epoch %d", record.broker_id, record.broker_epoch
@@ -197,7 +201,7 @@ def _of_brokers(record: Any) -> Line | None:
             return None
 
 
-def _of_rights(image: MetadataImage, record: Any) -> Line | None:
+def _security_change(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.ACCESS_CONTROL_ENTRY:
             return "created ACL: %s", _acl(record)

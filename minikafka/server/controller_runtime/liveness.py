@@ -36,7 +36,7 @@ _LOG = logging.getLogger("minikafka.controller")
 REFUSED_AGAIN_S = 0.1
 """The delay before confirming a refused connection, because a live broker may reopen its listener.
 """
-_REFUSALS_OF_DEAD = 2
+_REFUSALS_UNTIL_DEAD = 2
 FIRST_RETRY_S = 0.01
 LAST_RETRY_S = 1.0
 """The maximum backoff between connection attempts. `retry_now` resets the backoff."""
@@ -170,7 +170,7 @@ class _Watch:
         if self._refusals == 1:
             await asyncio.sleep(REFUSED_AGAIN_S)
             return
-        if self._refusals == _REFUSALS_OF_DEAD:
+        if self._refusals == _REFUSALS_UNTIL_DEAD:
             self._refused(self)
         await self._pause()
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.runtime.tasks import fail_with
-from minikafka.server.controller_core.commands import COMMANDS, require_rights, timeout_ms
+from minikafka.server.controller_core.commands import COMMANDS, require_permissions, timeout_ms
 from minikafka.server.controller_core.decision import ControllerRequestContext
 from minikafka.server.controller_runtime.change_log import (
     cause_of,
@@ -175,7 +175,7 @@ class QuorumController:
             # records are committed.
             await self._quorum.committed(self._quorum.log_end_offset - 1)
         if request.api_key in COMMANDS:
-            require_rights(request, caller)
+            require_permissions(request, caller)
         if not (self._is_active and self._quorum.is_leader):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, self._active_controller())
         limit_ms = timeout_ms(request)

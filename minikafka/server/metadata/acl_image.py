@@ -47,10 +47,10 @@ class AclImage(Mapping[UUID, "AccessControlEntryRecord"]):
         return f"AclImage({list(self._by_id.values())})"
 
     def copy(self) -> AclImage:
-        made = AclImage()
+        clone = AclImage()
         for acl in self._by_id.values():
-            made.add(acl)
-        return made
+            clone.add(acl)
+        return clone
 
     def add(self, acl: AccessControlEntryRecord) -> None:
         assert acl.id not in self._by_id, "ACL ids must be unique"

@@ -49,7 +49,7 @@ kraft.version is not included, because it is stored in a control record.
 """
 
 
-def levels_to_raise(finalized: Mapping[str, int]) -> dict[str, int]:
+def available_upgrades(finalized: Mapping[str, int]) -> dict[str, int]:
     """Return the default levels of a new cluster where they exceed the `finalized` levels."""
     return {name: level for name, level in BOOTSTRAP_LEVELS if finalized.get(name, 0) < level}
 

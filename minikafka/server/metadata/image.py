@@ -85,17 +85,17 @@ class MetadataImage:
 
     def copy(self) -> MetadataImage:
         """Return a copy of the image that can be modified independently."""
-        made = MetadataImage()
+        clone = MetadataImage()
         for name in self.__slots__:
             value = getattr(self, name)
-            setattr(made, name, value.copy() if isinstance(value, dict) else value)
-        made.topics = {name: topic.copy() for name, topic in self.topics.items()}
-        made.topics_by_id = {topic.topic_id: topic for topic in made.topics.values()}
-        made.brokers = {broker_id: broker.copy() for broker_id, broker in self.brokers.items()}
-        made.configs = {resource: values.copy() for resource, values in self.configs.items()}
-        made.client_quotas = {who: quotas.copy() for who, quotas in self.client_quotas.items()}
-        made.acls = self.acls.copy()
-        return made
+            setattr(clone, name, value.copy() if isinstance(value, dict) else value)
+        clone.topics = {name: topic.copy() for name, topic in self.topics.items()}
+        clone.topics_by_id = {topic.topic_id: topic for topic in clone.topics.values()}
+        clone.brokers = {broker_id: broker.copy() for broker_id, broker in self.brokers.items()}
+        clone.configs = {resource: values.copy() for resource, values in self.configs.items()}
+        clone.client_quotas = {who: quotas.copy() for who, quotas in self.client_quotas.items()}
+        clone.acls = self.acls.copy()
+        return clone
 
     def replace_with(self, other: MetadataImage) -> None:
         """Replace this image's state with that of `other`, which must not be used afterwards."""

@@ -35,10 +35,10 @@ class MetadataLoader:
 
     def copy(self) -> MetadataLoader:
         """Return an independent loader with copies of the image and of the open transaction."""
-        made = MetadataLoader(self.image.copy())
-        made.transaction_offset = self.transaction_offset
-        made._transaction = self._transaction.copy()
-        return made
+        clone = MetadataLoader(self.image.copy())
+        clone.transaction_offset = self.transaction_offset
+        clone._transaction = self._transaction.copy()
+        return clone
 
     def replay_batch(
         self,

@@ -67,10 +67,10 @@ class MetricsEndpoint:
         if path == "/metrics":
             await self._send_metrics(send)
         elif path in ("/livez", "/readyz"):
-            is_live, obstacle = await self._probe()
-            is_well = is_live if path == "/livez" else obstacle is None
-            status = HTTPStatus.OK if is_well else HTTPStatus.SERVICE_UNAVAILABLE
-            await send(text_response(status, obstacle or "ok"))
+            is_live, reason = await self._probe()
+            is_healthy = is_live if path == "/livez" else reason is None
+            status = HTTPStatus.OK if is_healthy else HTTPStatus.SERVICE_UNAVAILABLE
+            await send(text_response(status, reason or "ok"))
         else:
             await send(
                 text_response(
@@ -87,7 +87,7 @@ class MetricsEndpoint:
         try:
             out, phase = Exposition(), self._status.phase
             write_process(out, self._settings, phase, self._started_s)
-            if not phase.works_on_disk:
+            if not phase.is_disk_bound:
                 await self._server.in_node_loop(self._scraper.write(out))
             await send(Response(HTTPStatus.OK, out.take_text(), CONTENT_TYPE))
         finally:
@@ -99,11 +99,11 @@ class MetricsEndpoint:
             return True, phase.text
         try:
             async with asyncio.timeout(_LOOP_TIMEOUT_S):
-                return True, await self._server.in_node_loop(self._obstacle())
+                return True, await self._server.in_node_loop(self._not_ready_reason())
         except TimeoutError:
             return False, f"the node's event loop did not respond within {_LOOP_TIMEOUT_S:g} s"
 
-    async def _obstacle(self) -> str | None:
+    async def _not_ready_reason(self) -> str | None:
         """Return the reason why a running node is not ready, or None if it is ready.
 
         A node that loses the quorum stays ready. It can still serve the partitions that it leads,

@@ -44,16 +44,16 @@ class Exposition:
     def __init__(self) -> None:
         self._families: dict[str, Family] = {}
 
-    def gauge(self, name: str, meaning: str) -> Family:
+    def gauge(self, name: str, help_text: str) -> Family:
         """Return the family for a gauge, which is a value that can increase and decrease."""
-        return self._family(name, "gauge", meaning)
+        return self._family(name, "gauge", help_text)
 
-    def counter(self, name: str, meaning: str) -> Family:
+    def counter(self, name: str, help_text: str) -> Family:
         """Return the family for a counter, which only increases while the process runs."""
-        return self._family(name, "counter", meaning)
+        return self._family(name, "counter", help_text)
 
-    def _family(self, name: str, kind: str, meaning: str) -> Family:
-        head = f"# HELP {name} {meaning}\n# TYPE {name} {kind}\n"
+    def _family(self, name: str, kind: str, help_text: str) -> Family:
+        head = f"# HELP {name} {help_text}\n# TYPE {name} {kind}\n"
         return self._families.setdefault(head, Family(name))
 
     def take_text(self) -> list[bytes | bytearray]:

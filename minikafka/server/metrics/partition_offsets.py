@@ -97,7 +97,7 @@ class PartitionOffsets:
         self._services = services
         self._timestamp = timestamp
         self._histories: dict[tuple[str, int], OffsetHistory] = {}
-        self._unasked: dict[int, list[tuple[str, int]]] = {}
+        self._pending: dict[int, list[tuple[str, int]]] = {}
         """The partitions still to request from each leader, until that leader finishes or fails."""
         self._answered = asyncio.Event()
         self._deadline_s = 0.0
@@ -108,11 +108,11 @@ class PartitionOffsets:
         history = self._histories.get((topic, index))
         return history if history is not None and history.is_current else None
 
-    def ask(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
+    def request_offsets(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
         """Start fetching the offsets of the `wanted` partitions, and drop all other histories."""
         services, before = self._services, self._histories
-        self._histories, self._unasked = {}, {}
-        histories, unasked = self._histories, self._unasked
+        self._histories, self._pending = {}, {}
+        histories, pending = self._histories, self._pending
         for name, indexes in wanted.items():
             for index in indexes:
                 yield
@@ -127,11 +127,11 @@ class PartitionOffsets:
                 if leader == services.node_id:
                     self._read_own(name, index, history)
                 elif leader >= 0:
-                    unasked.setdefault(leader, []).append(key)
+                    pending.setdefault(leader, []).append(key)
         self._answered.clear()
         self._deadline_s = services.loop.time() + _ANSWER_TIMEOUT_S
-        for leader in list(unasked):
-            self._ask_next(unasked, leader)
+        for leader in list(pending):
+            self._ask_next(pending, leader)
             yield
 
     def _read_own(self, topic: str, index: int, history: OffsetHistory) -> None:
@@ -140,41 +140,41 @@ class PartitionOffsets:
             offset = own.high_watermark if self._timestamp == LATEST else own.log.log_start_offset
             history.add(offset, loop_time_ms())
 
-    async def answered(self) -> None:
+    async def wait_for_responses(self) -> None:
         """Wait until the other brokers respond or the timeout expires.
 
         Late responses are ignored.
         """
-        if self._unasked:
+        if self._pending:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(self._deadline_s):
                     await self._answered.wait()
-        self._unasked = {}
+        self._pending = {}
 
-    def _ask_next(self, unasked: dict[int, list[tuple[str, int]]], leader: int) -> None:
+    def _ask_next(self, pending: dict[int, list[tuple[str, int]]], leader: int) -> None:
         topics: dict[str, list[ListOffsetsPartition]] = {}
-        for name, index in unasked[leader][-_PARTITIONS_PER_REQUEST:]:
+        for name, index in pending[leader][-_PARTITIONS_PER_REQUEST:]:
             wanted = ListOffsetsPartition(partition_index=index, timestamp=self._timestamp)
             topics.setdefault(name, []).append(wanted)
-        del unasked[leader][-_PARTITIONS_PER_REQUEST:]
+        del pending[leader][-_PARTITIONS_PER_REQUEST:]
         request = ListOffsetsRequest(
             replica_id=_CONSUMER,
             topics=[ListOffsetsTopic(name=name, partitions=each) for name, each in topics.items()],
         )
-        self._services.channels.send(leader, request, partial(self._received, unasked, leader))
+        self._services.channels.send(leader, request, partial(self._received, pending, leader))
 
     def _received(
-        self, unasked: dict[int, list[tuple[str, int]]], leader: int, response: object
+        self, pending: dict[int, list[tuple[str, int]]], leader: int, response: object
     ) -> None:
-        if unasked is not self._unasked:
+        if pending is not self._pending:
             return
         if isinstance(response, ListOffsetsResponse):
             self._take(response)
-            if unasked[leader]:
-                self._ask_next(unasked, leader)
+            if pending[leader]:
+                self._ask_next(pending, leader)
                 return
-        del unasked[leader]
-        if not unasked:
+        del pending[leader]
+        if not pending:
             self._answered.set()
 
     def _take(self, response: ListOffsetsResponse) -> None:

@@ -9,7 +9,7 @@ _WINDOW_S: Final = 60.0
 _MARK_EVERY_S: Final = 5.0
 
 
-class RecentGrowth:
+class RecentIncrease:
     """Remembers a counter's values at earlier scrapes. `now_s` must be a monotonic time."""
 
     def __init__(self, value: float, now_s: float) -> None:

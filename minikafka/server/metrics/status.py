@@ -25,7 +25,7 @@ class Phase(Enum):
     RECOVERING = 2, "starting: loading and recovering partition logs"
     UNFENCING = 2, "starting: waiting for the controller to unfence this broker"
     RUNNING = 3, "running"
-    HANDING_OVER = 6, "stopping: controlled shutdown in progress"
+    CONTROLLED_SHUTDOWN = 6, "stopping: controlled shutdown in progress"
     CLOSING = 7, "stopping: closing connections and logs"
 
     def __init__(self, broker_state: int, text: str) -> None:
@@ -33,7 +33,7 @@ class Phase(Enum):
         self.text = text
 
     @property
-    def works_on_disk(self) -> bool:
+    def is_disk_bound(self) -> bool:
         """Whether the phase's duration grows with the data on disk and may block the event loop."""
         return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
 

@@ -98,8 +98,8 @@ class AssignmentsManager:
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
         """Return a replica's actual directory if it differs from the metadata, otherwise None."""
         found = self._image.partition(topic, index)
-        said = None if found is None else found.directory_of(self._node_id)
-        if found is None or said is None:
+        recorded = None if found is None else found.directory_of(self._node_id)
+        if found is None or recorded is None:
             return None
         logs = self._replicas.log_manager
         directory = logs.directory_of(topic, index)
@@ -108,7 +108,7 @@ class AssignmentsManager:
             directory = future.directory
         if directory is None:
             return LOST if logs.absent.is_lost((topic, index), found) else None
-        return None if directory.meta.directory_id == said else directory.meta.directory_id
+        return None if directory.meta.directory_id == recorded else directory.meta.directory_id
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
         """Return the next batch of replicas to report, grouped by directory.

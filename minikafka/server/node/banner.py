@@ -16,7 +16,9 @@ def ready_line(
     """Return the JSON ready line. `bootstrap` and `port` refer to the first client listener."""
     import json
 
-    listeners = {name: f"{shown(host)}:{port}" for name, host, port in (*addresses, *controllers)}
+    listeners = {
+        name: f"{connectable_host(host)}:{port}" for name, host, port in (*addresses, *controllers)
+    }
     return json.dumps(
         {
             "event": "ready",
@@ -42,16 +44,18 @@ def banner(
 
     The banner has at most ten lines.
     """
-    places = ", ".join(f"{shown(host)}:{port}" for _, host, port in addresses)
+    listeners = ", ".join(f"{connectable_host(host)}:{port}" for _, host, port in addresses)
     kept = "a temporary directory (deleted on exit)" if temporary else ", ".join(log_dirs)
-    does = f"listens on {places}" if addresses else "runs as a controller"
+    does = f"listens on {listeners}" if addresses else "runs as a controller"
     lines = [f"minikafka {does}; data in {kept}. Press Ctrl-C to stop."]
     if metrics is not None:
         lines.append(f"Metrics are available at http://{metrics}/metrics.")
     if addresses:
         _, host, port = addresses[0]
-        at = f"{shown(host)}:{port}"
-        lines += [f"The controller listens on {shown(h)}:{p}." for _, h, p in controllers[:1]]
+        at = f"{connectable_host(host)}:{port}"
+        lines += [
+            f"The controller listens on {connectable_host(h)}:{p}." for _, h, p in controllers[:1]
+        ]
         examples = [
             "",
             "kcat     echo hello | kcat -b AT -t greetings -P && kcat -b AT -t greetings -C -e",
@@ -63,7 +67,7 @@ def banner(
     return "\n".join(lines)
 
 
-def shown(host: str) -> str:
+def connectable_host(host: str) -> str:
     """Return `host` in a form that a local client can connect to, with IPv6 in brackets."""
     if host in ("", "0.0.0.0", "::"):
         return "localhost"

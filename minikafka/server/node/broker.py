@@ -67,7 +67,7 @@ RESIGN_TIMEOUT_S = 1.0
 """The time to wait for a new quorum leader. With a majority, an election takes a tenth of this."""
 
 
-_REASONS = (
+_STARTUP_ERRORS = (
     StartError,
     SecurityConfigError,
     SettingError,
@@ -176,7 +176,7 @@ class Broker:
             await self._start()
             self.status.enter(Phase.RUNNING)
             self._security.is_starting = False
-        except _REASONS as error:
+        except _STARTUP_ERRORS as error:
             await self._close()
             raise StartError(str(error)) from error
         except OSError as error:
@@ -204,8 +204,8 @@ class Broker:
                 status=self.status,
                 intercept=self._intercept,
             )
-            of_node = self._of_node(storage, quorum.image, controller=channel)
-            await server.start(self.failed, **of_node)
+            node_arguments = self._service_arguments(storage, quorum.image, controller=channel)
+            await server.start(self.failed, **node_arguments)
         else:
             await unless_failed(self.failed, wait_for_leader(quorum))
         bound = [*self.addresses, *self.controller_addresses]
@@ -265,8 +265,10 @@ class Broker:
         if server is None:
             await quorum.start()
         else:
-            of_node = self._of_node(storage, quorum.image, controller=server.controller)
-            services = ControllerServices(quorum=quorum, **of_node)
+            node_arguments = self._service_arguments(
+                storage, quorum.image, controller=server.controller
+            )
+            services = ControllerServices(quorum=quorum, **node_arguments)
             await server.start(services, channel, self._random)
         return quorum, channel
 
@@ -355,7 +357,9 @@ class Broker:
         logs.open(storage)
         return storage
 
-    def _of_node(self, storage: Storage, image: MetadataImage, **others: Any) -> dict[str, Any]:
+    def _service_arguments(
+        self, storage: Storage, image: MetadataImage, **others: Any
+    ) -> dict[str, Any]:
         """Return the constructor arguments that the broker and controller services share."""
         return {
             "settings": self._settings,

@@ -32,10 +32,10 @@ USAGE_ERROR = 2
 _LOG = logging.getLogger("minikafka.settings")
 
 
-def run_command(words: Sequence[str]) -> int:
+def run_command(args: Sequence[str]) -> int:
     """Parse the command line, run a node until it stops, and return the exit status."""
     try:
-        line = parse_command_line(words)
+        line = parse_command_line(args)
     except UsageError as error:
         return _usage_error(f"{error} (see --help)")
     if line.help or line.version:
@@ -45,20 +45,20 @@ def run_command(words: Sequence[str]) -> int:
         return _usage_error(
             "cannot run under python -O, because the broker's safety checks are assertions"
         )
-    with ExitStack() as until_the_end:
+    with ExitStack() as cleanup:
         try:
             loaded = _load(line)
             temporary = line.dev and not _names_a_directory(loaded)
             if temporary:
-                loaded.values["log.dirs"] = _temporary_directory(until_the_end)
+                loaded.values["log.dirs"] = _temporary_directory(cleanup)
             settings = loaded.settings(system_properties(os.environ))
             require_allowed_urls(settings.originals, settings.system_properties)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
         _warn_of_unknown(loaded)
-        _warn_of_open_references(loaded)
-        _warn_of_what_has_no_effect(settings)
+        _warn_of_unresolved_references(loaded)
+        _warn_of_ineffective_settings(settings)
         return run_broker(
             settings,
             cluster_id=line.cluster_id or _cluster_id_of_image(settings),
@@ -112,11 +112,11 @@ def _names_a_directory(loaded: Loaded) -> bool:
     return "log.dirs" in loaded.values or "log.dir" in loaded.values
 
 
-def _temporary_directory(until_the_end: ExitStack) -> str:
+def _temporary_directory(cleanup: ExitStack) -> str:
     # Import tempfile only for --dev, because the import takes 3 ms.
     from tempfile import TemporaryDirectory
 
-    return until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
+    return cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
 
 
 def _warn_of_unknown(loaded: Loaded) -> None:
@@ -129,7 +129,7 @@ def _warn_of_unknown(loaded: Loaded) -> None:
             _LOG.warning("ignoring unknown setting %s", key)
 
 
-def _warn_of_open_references(loaded: Loaded) -> None:
+def _warn_of_unresolved_references(loaded: Loaded) -> None:
     if "config.providers" not in loaded.values:
         return
     for key, value in loaded.values.items():
@@ -140,7 +140,7 @@ def _warn_of_open_references(loaded: Loaded) -> None:
             )
 
 
-def _warn_of_what_has_no_effect(settings: BrokerSettings) -> None:
+def _warn_of_ineffective_settings(settings: BrokerSettings) -> None:
     keys = settings.without_effect()
     if keys:
         _LOG.warning("these settings have no effect in this version: %s", ", ".join(keys))

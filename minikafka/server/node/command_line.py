@@ -65,34 +65,34 @@ class CommandLine:
         self.help = False
 
 
-def parse_command_line(words: Sequence[str]) -> CommandLine:
+def parse_command_line(args: Sequence[str]) -> CommandLine:
     """Parse the arguments, accepting both `--option value` and `--option=value`.
 
     Raises `UsageError` if the arguments are invalid.
     """
     line = CommandLine()
-    rest = list(reversed(words))
+    rest = list(reversed(args))
     while rest:
-        word = rest.pop()
-        option, equals, value = word.partition("=")
+        arg = rest.pop()
+        option, equals, value = arg.partition("=")
         if option in ("--dev", "--banner", "--json", "--version", "--help", "-h") and not equals:
             setattr(line, "help" if option == "-h" else option[2:], True)
-        elif word in ("--exit-with-parent", "--no-exit-with-parent"):
-            line.exit_with_parent = word == "--exit-with-parent"
+        elif arg in ("--exit-with-parent", "--no-exit-with-parent"):
+            line.exit_with_parent = arg == "--exit-with-parent"
         elif option in ("--override", "--cluster-id", "--log-format", "--port", "--metrics-port"):
             if not equals:
                 if not rest:
                     raise UsageError(f"{option} requires a value")
                 value = rest.pop()
             _take(line, option, value)
-        elif word.startswith("-"):
-            raise UsageError(f"unknown option {word}")
+        elif arg.startswith("-"):
+            raise UsageError(f"unknown option {arg}")
         elif line.file is not None:
             raise UsageError(
-                f"expected at most one configuration file, but got {line.file} and {word}"
+                f"expected at most one configuration file, but got {line.file} and {arg}"
             )
         else:
-            line.file = word
+            line.file = arg
     if line.port is not None and line.file is not None:
         raise UsageError(
             "--port cannot be used with a configuration file; use --override listeners=…"

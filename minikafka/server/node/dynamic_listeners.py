@@ -57,7 +57,7 @@ class DynamicListeners:
 
     async def _change(self, wanted: dict[str, Listener]) -> None:
         listeners = self._listeners
-        told = listeners.advertised()
+        old_endpoints = listeners.advertised()
         former_ports = []
         for name, listener in wanted.items():
             former = listeners.configured.get(name, listener)
@@ -70,7 +70,7 @@ class DynamicListeners:
                 former_ports += await self._open(listener)
         removed = [name for name in listeners.configured if name not in wanted]
         endpoints = [endpoint for endpoint in listeners.advertised() if endpoint[0] in wanted]
-        if endpoints != told:
+        if endpoints != old_endpoints:
             await self._lifecycle.advertise(endpoints)
         for name, port in former_ports:
             listeners.close_port(name, port)

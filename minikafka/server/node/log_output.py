@@ -48,7 +48,7 @@ def set_up_logging(level: str, line_format: str) -> None:
     logging.captureWarnings(True)
 
 
-def say(stream: TextIO | None, text: str) -> None:
+def print_line(stream: TextIO | None, text: str) -> None:
     """Print a line after flushing the log, without blocking for long if nobody reads the stream."""
     if stream is not None:
         for handler in logging.getLogger().handlers:
@@ -116,15 +116,15 @@ class LogOutput(logging.Handler):
         super().__init__()
         self._writer = writer
         self._encoding = encoding
-        self._told_dropped_count = 0
+        self._reported_dropped_count = 0
         self._awaits_reader = False
         self._window_start_s = 0.0
         self._counts: Counter[str] = Counter()
-        self._left_out: dict[str, tuple[int, logging.LogRecord]] = {}
+        self._suppressed: dict[str, tuple[int, logging.LogRecord]] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
         if not 0 <= record.created - self._window_start_s < WINDOW_S:
-            self._tell_left_out()
+            self._report_suppressed()
             self._window_start_s = record.created
             self._counts.clear()
         try:
@@ -136,8 +136,8 @@ class LogOutput(logging.Handler):
     def flush(self) -> None:
         """Report suppressed and dropped lines, and wait briefly for the output to be written."""
         self._writer.flush()
-        self._tell_left_out()
-        self._tell_dropped()
+        self._report_suppressed()
+        self._report_dropped()
         self._writer.flush()
 
     def _admit(self, record: logging.LogRecord) -> bool:
@@ -150,40 +150,40 @@ class LogOutput(logging.Handler):
         if all(self._counts[key] < limit for key, limit in limits.items()):
             self._counts.update(limits.keys())
             return True
-        if not self._left_out:
-            _call_later(self._window_start_s + WINDOW_S - record.created, self._tell_left_out)
-        count, _ = self._left_out.get(kind, (0, record))
-        self._left_out[kind] = count + 1, record
+        if not self._suppressed:
+            _call_later(self._window_start_s + WINDOW_S - record.created, self._report_suppressed)
+        count, _ = self._suppressed.get(kind, (0, record))
+        self._suppressed[kind] = count + 1, record
         return False
 
-    def _tell_left_out(self) -> None:
-        left_out, self._left_out = self._left_out, {}
-        for count, last in left_out.values():
+    def _report_suppressed(self) -> None:
+        suppressed, self._suppressed = self._suppressed, {}
+        for count, last in suppressed.values():
             line = _own_line("suppressed %d similar lines; the last was: %s", count, _message(last))
             line.name, line.levelname = last.name, last.levelname
             self._write(line)
 
     def _write(self, record: logging.LogRecord) -> None:
-        self._tell_dropped()
+        self._report_dropped()
         if not self._writer.write(self._encoded(record)) and not self._awaits_reader:
             self._await_reader()
 
     def _await_reader(self) -> None:
-        self._tell_dropped()
-        self._awaits_reader = self._writer.dropped_count > self._told_dropped_count
+        self._report_dropped()
+        self._awaits_reader = self._writer.dropped_count > self._reported_dropped_count
         if self._awaits_reader:
             _call_later(1, self._await_reader)
 
-    def _tell_dropped(self) -> None:
-        count = self._writer.dropped_count - self._told_dropped_count
+    def _report_dropped(self) -> None:
+        count = self._writer.dropped_count - self._reported_dropped_count
         if count:
             line = _own_line(
                 "dropped %d log lines because the log output was blocked or its disk was full",
                 count,
             )
-            is_told = self._writer.write(self._encoded(line))
+            is_reported = self._writer.write(self._encoded(line))
             # A dropped notice does not count as a dropped line.
-            self._told_dropped_count += count if is_told else 1
+            self._reported_dropped_count += count if is_reported else 1
 
     def _encoded(self, record: logging.LogRecord) -> bytes:
         return f"{self.format(record)}\n".encode(self._encoding, "backslashreplace")

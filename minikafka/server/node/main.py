@@ -5,10 +5,10 @@ import sys
 from collections.abc import Sequence
 
 
-def main(words: Sequence[str] | None = None) -> int:
+def main(args: Sequence[str] | None = None) -> int:
     """Run a node until it stops, and return the exit status."""
     # Startup creates little garbage, so the collector stays off until `process` enables it.
     gc.disable()
     from minikafka.server.node.command import run_command
 
-    return run_command(sys.argv[1:] if words is None else words)
+    return run_command(sys.argv[1:] if args is None else args)

@@ -26,9 +26,9 @@ from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import call_when_orphaned, stop_signals
 from minikafka.server.network.listeners import warn_of_unauthenticated
-from minikafka.server.node.banner import Addresses, shown
+from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
-from minikafka.server.node.log_output import say
+from minikafka.server.node.log_output import print_line
 from minikafka.server.node.server import StartError
 from minikafka.server.settings.broker import BrokerSettings
 
@@ -46,7 +46,12 @@ metrics endpoint.
 _YOUNG_OBJECTS = 20_000
 
 #: A broker never imports these packages.
-_NOT_BROKERS = ("minikafka.cli", "minikafka.experiments", "minikafka.sim", "minikafka.testing")
+_NON_BROKER_PACKAGES = (
+    "minikafka.cli",
+    "minikafka.experiments",
+    "minikafka.sim",
+    "minikafka.testing",
+)
 
 #: Signals within this interval count as one, because `timeout`, some init processes and terminals
 #: signal both the process and its group.
@@ -123,7 +128,7 @@ async def _start_and_stop(
         codecs = [name.partition(".")[0] for name in CODEC_MODULES]
         if not all(map(find_spec, codecs)):
             _LOG.info("decompressing snappy, lz4 and zstd requires %s", install_hint("compression"))
-        pin_modules(["minikafka", *codecs], without=_NOT_BROKERS)
+        pin_modules(["minikafka", *codecs], without=_NON_BROKER_PACKAGES)
         await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
         if broker.failed.done():
             _LOG.critical("shutting down after a fatal error: %s", broker.failed.exception())
@@ -136,7 +141,7 @@ async def _start_and_stop(
         if settings.minikafka_log_format == "json":
             _LOG.critical("failed to start: %s", error)
         else:
-            say(sys.stderr, f"minikafka-broker: {error}")
+            print_line(sys.stderr, f"minikafka-broker: {error}")
         return FAILED
     finally:
         await broker.stop()
@@ -202,10 +207,10 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
         names = {listener.name for listener in settings.broker_listeners()}
         clients = [address for address in broker.addresses if address[0] in names]
         metrics = next(
-            (f"{shown(host)}:{port}" for _, host, port in broker.metrics_addresses), None
+            (f"{connectable_host(host)}:{port}" for _, host, port in broker.metrics_addresses), None
         )
         text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
-        say(sys.stdout, text)
+        print_line(sys.stdout, text)
 
 
 def _tune_garbage_collector() -> None:

@@ -12,15 +12,15 @@ from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
 from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
-from minikafka.server.metadata.features import levels_to_raise
+from minikafka.server.metadata.features import available_upgrades
+from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metrics.status import Phase
 from minikafka.server.network.listeners import Listeners
 from minikafka.server.node.assignments_manager import AssignmentsManager
 from minikafka.server.node.dynamic_listeners import DynamicListeners
-from minikafka.server.node.image_log import log_delta
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
-from minikafka.server.node.replication import start_replication
 from minikafka.server.replication.fetch_session import FetchSessionCache
+from minikafka.server.replication.follower.fetcher_context import FetcherContext
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -41,6 +41,9 @@ if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.broker")
+_CHANGES = logging.getLogger("minikafka.changes")
+
+_PARTITIONS_NAMED = 10
 
 DRAIN_TIMEOUT_S = 5.0
 SHUTDOWN_TIMEOUT_S = 5.0
@@ -104,10 +107,10 @@ class BrokerServer:
         """Send a heartbeat immediately to report the failed log directory to the controller."""
         self._lifecycle.send_heartbeat_now()
 
-    async def start(self, failed: asyncio.Future[None], **of_node: Any) -> None:
+    async def start(self, failed: asyncio.Future[None], **node_arguments: Any) -> None:
         """Start the broker role, in the order described in `broker.py`.
 
-        Startup is aborted if the `failed` future completes. `of_node` holds the arguments of
+        Startup is aborted if the `failed` future completes. `node_arguments` holds the arguments of
         `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
         """
         quorum, lifecycle = self._quorum, self._lifecycle
@@ -135,7 +138,7 @@ class BrokerServer:
                 self._settings.max_incremental_fetch_session_cache_slots, self._random
             ),
             purgatory=self._purgatory,
-            **of_node,
+            **node_arguments,
         )
         dispatcher = self._status.dispatcher = Dispatcher(services, SERVED)
         coordinators = (services.groups, services.transactions, services.share_coordinators)
@@ -144,7 +147,7 @@ class BrokerServer:
             replicas.on_started.append(partial(_replica_started, each))
         quorum.on_publish(services.channels.publish)
         quorum.on_publish(services.departed_brokers.publish)
-        start_replication(services, lifecycle)
+        _start_replication(services, lifecycle)
         assignments = AssignmentsManager(
             self._settings.node_id,
             image=quorum.image,
@@ -161,7 +164,7 @@ class BrokerServer:
             dispatcher.interceptor = self._intercept(dispatcher)
         await self.listeners.accept(dispatcher.serve)
         services.producer_ids.start()
-        _name_features_to_raise(quorum.image)
+        _log_available_upgrades(quorum.image)
         self._logs.start_background_tasks(self._dynamic_config)
 
     async def stop(self, *, is_controlled: bool) -> None:
@@ -170,7 +173,7 @@ class BrokerServer:
         Delayed requests are completed before the connections close.
         """
         if is_controlled and self._settings.controlled_shutdown_enable:
-            self._status.enter(Phase.HANDING_OVER)
+            self._status.enter(Phase.CONTROLLED_SHUTDOWN)
             try:
                 await self._lifecycle.shut_down(
                     SHUTDOWN_TIMEOUT_S, may_have_majority=self._quorum.may_have_majority
@@ -193,7 +196,7 @@ class BrokerServer:
 
     def _log_changes(self, image: MetadataImage, delta: MetadataDelta) -> None:
         if not self._quorum.is_leader:
-            log_delta(self._settings.node_id, image, delta)
+            _log_delta(self._settings.node_id, image, delta)
 
     def _publish_quotas(self, image: MetadataImage, delta: MetadataDelta) -> None:
         if delta.security_changed:
@@ -205,9 +208,67 @@ class BrokerServer:
             self._scope.spawn(self.listeners.resolve_hosts(), "find hosts")
 
 
-def _name_features_to_raise(image: MetadataImage) -> None:
+def _start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManager) -> None:
+    """Start the ISR manager, the log directory mover and the fetchers in the services' scope."""
+    replicas = services.replicas
+    replicas.isr_manager.start(
+        services.controller, lambda: lifecycle.broker_epoch, services.scope, services.random
+    )
+    replicas.alter_log_dirs.start(services.scope)
+    replicas.fetcher_manager.start(
+        FetcherContext(
+            settings=services.settings,
+            image=services.image,
+            channel_builder=services.security.to_brokers,
+            log_manager=replicas.log_manager,
+            storage_failed=replicas.storage_failed,
+            purgatory=services.purgatory,
+            quota=replicas.fetcher_manager.quota,
+            wall_clock=services.wall_clock,
+            broker_epoch=lambda: lifecycle.broker_epoch,
+            scope=services.scope,
+            random=services.random,
+        )
+    )
+
+
+def _log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None:
+    """Log created and deleted topics, broker state changes, and changes to local partitions.
+
+    Only the active controller knows why a change was made and who requested it (see
+    `controller_runtime.change_log`).
+    """
+    if not _CHANGES.isEnabledFor(logging.INFO):
+        return
+    for name in delta.deleted_topics:
+        _CHANGES.info("deleted topic %s", name)
+    for name in sorted(delta.created_topics):
+        _CHANGES.info("created topic %s", name)
+    for broker_id in sorted(delta.changed_brokers & image.brokers.keys()):
+        broker = image.brokers[broker_id]
+        state = "fenced" if broker.fenced else "active" if broker.is_active else "shutting down"
+        _CHANGES.info("broker %d is %s", broker_id, state)
+    here = [
+        (name, index, partition)
+        for name, index in sorted(delta.changed_partitions)
+        if name not in delta.created_topics
+        and (partition := image.partition(name, index)) is not None
+        and node_id in partition.replicas
+    ]
+    for name, index, partition in here[:_PARTITIONS_NAMED]:
+        leader = "none" if partition.leader == NO_LEADER else partition.leader
+        line = "partition %s-%d has leader %s in epoch %d, ISR %s"
+        _CHANGES.info(line, name, index, leader, partition.leader_epoch, partition.isr)
+    if others := here[_PARTITIONS_NAMED:]:
+        led_count = sum(partition.leader == node_id for _, _, partition in others)
+        _CHANGES.info(
+            "%d more partitions changed; this broker leads %d of them", len(others), led_count
+        )
+
+
+def _log_available_upgrades(image: MetadataImage) -> None:
     """Log the upgrade command if this version supports higher feature levels than are in use."""
-    levels = levels_to_raise(image.features)
+    levels = available_upgrades(image.features)
     if levels:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())
         logger.info(

@@ -13,11 +13,11 @@ from minikafka.server.metrics.status import NodeStatus, Phase
 def notifying_systemd(status: NodeStatus) -> Iterator[None]:
     """Report each phase change to systemd within the context. Requires `NOTIFY_SOCKET`."""
     with closing(SystemdNotifier(os.environ)) as notifier:
-        status.watchers.append(partial(_tell, notifier))
+        status.watchers.append(partial(_notify, notifier))
         yield
 
 
-def _tell(notifier: SystemdNotifier, phase: Phase) -> None:
+def _notify(notifier: SystemdNotifier, phase: Phase) -> None:
     """Report one phase to systemd.
 
     Only startup phases that do disk work extend systemd's timeout. Any other phase that takes long
@@ -25,7 +25,7 @@ def _tell(notifier: SystemdNotifier, phase: Phase) -> None:
     """
     if phase is Phase.RUNNING:
         notifier.ready(phase.text)
-    elif phase in (Phase.HANDING_OVER, Phase.CLOSING):
+    elif phase in (Phase.CONTROLLED_SHUTDOWN, Phase.CLOSING):
         notifier.stopping(phase.text)
     else:
-        notifier.status(phase.text, needs_time=phase.works_on_disk)
+        notifier.status(phase.text, needs_time=phase.is_disk_bound)

@@ -13,7 +13,7 @@ _CLIENT_ID_MAX: Final = 256
 """The length to which client ids are truncated, because clients can send arbitrarily long ids."""
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
-Sharers = tuple[str | None, str | None]
+QuotaGroup = tuple[str | None, str | None]
 """The (user, client id) of the clients that share a quota. None matches any value."""
 
 
@@ -21,7 +21,7 @@ class Quota(NamedTuple):
     """A limit per second, and the clients that share it."""
 
     limit: float
-    sharers: Sharers
+    group: QuotaGroup
 
 
 def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | None:
@@ -33,7 +33,7 @@ def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | N
     named, unnamed = ("user", user), ("user", None)
     short_id = client_id[:_CLIENT_ID_MAX]
     both, whole_user, whole_id = (user, short_id), (user, None), (None, short_id)
-    candidates: tuple[tuple[QuotaEntity, Sharers], ...] = (
+    candidates: tuple[tuple[QuotaEntity, QuotaGroup], ...] = (
         ((own, named), both),
         ((default, named), both),
         ((named,), whole_user),
@@ -43,7 +43,7 @@ def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | N
         ((own,), whole_id),
         ((default,), whole_id),
     )
-    for entity, sharers in candidates:
+    for entity, group in candidates:
         if entity in quotas and key in (values := quotas[entity]):
-            return Quota(values[key], sharers)
+            return Quota(values[key], group)
     return None

@@ -4,7 +4,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, Generic, TypeVar
 
-from minikafka.server.quotas.lookup import Quotas, Sharers, find_quota
+from minikafka.server.quotas.lookup import QuotaGroup, Quotas, find_quota
 from minikafka.server.quotas.rates import Rate, TokenBucket, Window
 
 M = TypeVar("M", Rate, TokenBucket)
@@ -22,7 +22,7 @@ class Meters(Generic[M]):
         self.window = window
         self._key = key
         self._new_meter: Callable[[Window], M] = new_meter
-        self._meters: OrderedDict[Sharers, M] = OrderedDict()  # Least recently used first.
+        self._meters: OrderedDict[QuotaGroup, M] = OrderedDict()  # Least recently used first.
 
     def __len__(self) -> int:
         return len(self._meters)
@@ -37,12 +37,12 @@ class Meters(Generic[M]):
         if quota is None:
             return None
         meters = self._meters
-        if quota.sharers in meters:
-            meters.move_to_end(quota.sharers)
+        if quota.group in meters:
+            meters.move_to_end(quota.group)
         else:
             while meters and (
                 len(meters) >= METERS_MAX or next(iter(meters.values())).is_fresh(now_ms)
             ):
                 meters.popitem(last=False)
-            meters[quota.sharers] = self._new_meter(self.window)
-        return meters[quota.sharers], quota.limit
+            meters[quota.group] = self._new_meter(self.window)
+        return meters[quota.group], quota.limit

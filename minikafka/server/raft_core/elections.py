@@ -169,32 +169,34 @@ class Elections:
         endpoint = next(
             ((e.host, e.port) for e in response.node_endpoints if e.node_id == data.leader_id), None
         )
-        asked = request.topics[0].partitions[0]
+        requested = request.topics[0].partitions[0]
         quorum.maybe_transition(
-            data.leader_id if data.leader_epoch > asked.replica_epoch else -1,
+            data.leader_id if data.leader_epoch > requested.replica_epoch else -1,
             data.leader_epoch,
             endpoint,
         )
         if not data.error_code:
-            self._record_vote(node_id, asked, granted=data.vote_granted)
+            self._record_vote(node_id, requested, granted=data.vote_granted)
 
     def vote_request_failed(self, node_id: int, request: VoteRequest) -> None:
         """Count a failed Vote request as a rejected vote."""
         self._record_vote(node_id, request.topics[0].partitions[0], granted=False)
 
-    def _record_vote(self, node_id: int, asked: VoteRequestPartitionData, *, granted: bool) -> None:
+    def _record_vote(
+        self, node_id: int, requested: VoteRequestPartitionData, *, granted: bool
+    ) -> None:
         """Count a vote or pre-vote, unless it belongs to an earlier election."""
         quorum = self._quorum
         state = quorum.state
-        if asked.replica_epoch != quorum.epoch:
+        if requested.replica_epoch != quorum.epoch:
             return
-        if isinstance(state, ProspectiveState) and asked.pre_vote:
+        if isinstance(state, ProspectiveState) and requested.pre_vote:
             state.record_vote(node_id, granted=granted)
             if state.is_vote_granted(quorum.voters):
                 self._become_candidate()
             elif state.is_vote_rejected(quorum.voters):
                 self._pre_vote_lost(state)
-        elif isinstance(state, CandidateState) and not asked.pre_vote:
+        elif isinstance(state, CandidateState) and not requested.pre_vote:
             state.record_vote(node_id, granted=granted)
             if state.is_vote_granted(quorum.voters):
                 self._election_won(state)
@@ -271,8 +273,8 @@ class Elections:
             quorum.transition_to_unattached(quorum.epoch, timeout_ms=0)
             self._become_prospective()
         else:
-            place = successors.index(quorum.node_id)
-            timeout_ms = quorum.timeouts.random_election_backoff_ms(place, quorum.random)
+            position = successors.index(quorum.node_id)
+            timeout_ms = quorum.timeouts.random_election_backoff_ms(position, quorum.random)
             quorum.transition_to_unattached(quorum.epoch, timeout_ms=timeout_ms)
 
     def resign(self, state: LeaderState) -> None:

@@ -178,9 +178,9 @@ class Follower:
             if not has_new_leader or self._must_find_next_leader():
                 self._retry_later()
             return data.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER and not names_leader
-        asked_epoch = request.topics[0].partitions[0].current_leader_epoch
+        request_epoch = request.topics[0].partitions[0].current_leader_epoch
         is_from_leader = isinstance(state, FollowerState) and state.leader_id == node_id
-        if is_from_leader and asked_epoch == quorum.epoch:
+        if is_from_leader and request_epoch == quorum.epoch:
             assert isinstance(state, FollowerState)
             self._leader_responded(state)
             state.leader_refused_connection = False

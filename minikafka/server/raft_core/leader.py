@@ -152,27 +152,27 @@ class Leader:
             quorum.effects.respond(token, error_response)
             return
         assert is_for_metadata(request), "the request handler must reject other fetches"
-        asked = request.topics[0].partitions[0]
-        error = self._fetch_error(asked)
+        requested = request.topics[0].partitions[0]
+        error = self._fetch_error(requested)
         if error:
             quorum.effects.respond(token, self._fetch_response(error))
             return
         state = quorum.state
         assert isinstance(state, LeaderState)
         snapshot = quorum.log.latest_snapshot
-        if snapshot is not None and self._needs_snapshot(asked, snapshot):
+        if snapshot is not None and self._needs_snapshot(requested, snapshot):
             quorum.effects.respond(token, self._fetch_response(snapshot=snapshot))
             return
-        diverging = self._diverging_epoch(asked)
+        diverging = self._diverging_epoch(requested)
         if diverging is not None:
             quorum.effects.respond(token, self._fetch_response(diverging=diverging))
             return
         key = fetching_replica(request)
         if key[0] >= 0:  # A negative id belongs to a consumer, not a replica.
             replica = state.replica_state(key)
-            replica.fetched(asked.fetch_offset, quorum.next_offset, quorum.now_ms)
+            replica.fetched(requested.fetch_offset, quorum.next_offset, quorum.now_ms)
             self._update_high_watermark(state)
-        self._respond_or_delay(token, request, asked)
+        self._respond_or_delay(token, request, requested)
 
     def handle_fetch_snapshot(self, token: object, request: FetchSnapshotRequest) -> None:
         """Serve a chunk of a snapshot.
@@ -180,15 +180,15 @@ class Leader:
         The request counts as a fetch for the check-quorum timeout.
         """
         quorum = self._quorum
-        asked = request.topics[0].partitions[0]
-        error = self._epoch_error(asked.current_leader_epoch)
+        requested = request.topics[0].partitions[0]
+        error = self._epoch_error(requested.current_leader_epoch)
         message = fetch_snapshot_response(quorum.leader_and_epoch(), error)
         if error:
             quorum.effects.respond(token, message)
             return
         state = quorum.state
         assert isinstance(state, LeaderState)
-        key = request.replica_id, asked.replica_directory_id
+        key = request.replica_id, requested.replica_directory_id
         state.replica_state(key).last_fetch_ms = quorum.now_ms
         max_bytes = min(max(request.max_bytes, 0), quorum.fetch_sizes.snapshot_bytes)
         quorum.effects.send(SnapshotResponse(token, message, request, max_bytes))
@@ -203,36 +203,36 @@ class Leader:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER
         return ErrorCode.NONE
 
-    def _fetch_error(self, asked: FetchPartition) -> ErrorCode:
-        is_in_order = 0 <= asked.last_fetched_epoch <= asked.current_leader_epoch
-        if asked.fetch_offset < 0 or not is_in_order:
+    def _fetch_error(self, requested: FetchPartition) -> ErrorCode:
+        is_in_order = 0 <= requested.last_fetched_epoch <= requested.current_leader_epoch
+        if requested.fetch_offset < 0 or not is_in_order:
             return ErrorCode.INVALID_REQUEST
-        return self._epoch_error(asked.current_leader_epoch)
+        return self._epoch_error(requested.current_leader_epoch)
 
-    def _needs_snapshot(self, asked: FetchPartition, snapshot: tuple[int, int]) -> bool:
+    def _needs_snapshot(self, requested: FetchPartition, snapshot: tuple[int, int]) -> bool:
         """Return whether the replica's log is empty or needs records that were deleted here."""
         if snapshot[0] == 0:
             return False
-        if asked.fetch_offset == 0 and asked.last_fetched_epoch == 0:
+        if requested.fetch_offset == 0 and requested.last_fetched_epoch == 0:
             return True
-        if asked.fetch_offset < self._quorum.log.log_start_offset:
+        if requested.fetch_offset < self._quorum.log.log_start_offset:
             return True
-        epoch, _ = self._quorum.log.end_offset_for_epoch(asked.last_fetched_epoch)
+        epoch, _ = self._quorum.log.end_offset_for_epoch(requested.last_fetched_epoch)
         return epoch < 0
 
-    def _diverging_epoch(self, asked: FetchPartition) -> tuple[int, int] | None:
+    def _diverging_epoch(self, requested: FetchPartition) -> tuple[int, int] | None:
         """Return where the replica's log diverges, or None if it is a prefix of the leader's log.
 
         The result is the largest local epoch that does not exceed the replica's last epoch, and the
         end offset of that epoch.
         """
-        if asked.fetch_offset == 0 and asked.last_fetched_epoch == 0:
+        if requested.fetch_offset == 0 and requested.last_fetched_epoch == 0:
             return None
         quorum = self._quorum
-        epoch, end_offset = quorum.log.end_offset_for_epoch(asked.last_fetched_epoch)
+        epoch, end_offset = quorum.log.end_offset_for_epoch(requested.last_fetched_epoch)
         if epoch == quorum.epoch or epoch == quorum.log.last_epoch:
             end_offset = max(end_offset, quorum.log.log_end_offset)
-        if epoch == asked.last_fetched_epoch and asked.fetch_offset <= end_offset:
+        if epoch == requested.last_fetched_epoch and requested.fetch_offset <= end_offset:
             return None
         return epoch, end_offset
 
@@ -260,14 +260,14 @@ class Leader:
     # --- delayed fetches
 
     def _respond_or_delay(
-        self, token: object, request: FetchRequest, asked: FetchPartition
+        self, token: object, request: FetchRequest, requested: FetchPartition
     ) -> None:
         quorum = self._quorum
         wait_ms = min(max(request.max_wait_ms, 0), MAX_FETCH_WAIT_MS)
         fetch = _DelayedFetch(
             token,
-            asked.fetch_offset,
-            asked.high_watermark,
+            requested.fetch_offset,
+            requested.high_watermark,
             min(max(request.max_bytes, 0), quorum.fetch_sizes.records_bytes),
             quorum.now_ms + wait_ms,
         )

@@ -33,7 +33,7 @@ _LOG = logging.getLogger("minikafka.storage")
 
 _VOTERS_NAMESPACE = UUID("6e2f1f0e-6f3b-5d0b-9b5f-6b3a5d8f7c11")
 _CONTROLLERS = 2
-_ANSWER_S = 2.0
+_RESPONSE_TIMEOUT_S = 2.0
 _RETRY_S = 0.5
 
 
@@ -50,8 +50,8 @@ async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> 
             return derived_cluster_id(voters)
         if not is_waiting:
             is_waiting = True
-            asked = ", ".join(f"{host}:{port}" for host, port in addresses)
-            _LOG.warning("waiting for a controller to provide the cluster id: %s", asked)
+            requested = ", ".join(f"{host}:{port}" for host, port in addresses)
+            _LOG.warning("waiting for a controller to provide the cluster id: %s", requested)
         await asyncio.sleep(_RETRY_S)
 
 
@@ -84,10 +84,10 @@ async def _first_answer(
 
 
 async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
-    channel = await builder.open(host, port, client_id=client_id, timeout_s=_ANSWER_S)
+    channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
     try:
         request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
-        answer = await channel.call(request, DescribeClusterResponse, _ANSWER_S)
+        answer = await channel.call(request, DescribeClusterResponse, _RESPONSE_TIMEOUT_S)
     finally:
         channel.close()
     return None if answer.error_code else answer.cluster_id

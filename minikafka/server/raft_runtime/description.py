@@ -44,11 +44,11 @@ def describe_quorum(
     `image` provides the controllers' endpoints. `wall_ms` and `now_ms` are the current wall-clock
     and event loop times, which are needed to convert fetch times to timestamps.
     """
-    asked = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
-    if asked != [(METADATA_TOPIC, _METADATA_PARTITION)]:
+    requested = [(t.topic_name, p.partition_index) for t in request.topics for p in t.partitions]
+    if requested != [(METADATA_TOPIC, _METADATA_PARTITION)]:
         return (
             refuse_partitions(request, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            if asked
+            if requested
             else _empty_description(request)
         )
     replicas = _Replicas(node, log_end_offset, wall_ms=wall_ms, behind_ms=wall_ms - now_ms)
@@ -93,13 +93,13 @@ class _Replicas:
                 last_caught_up_timestamp=self._wall_ms,
             )
         else:
-            lives = [
+            incarnations = [
                 replica
                 for (node_id, directory_id), replica in self._known
                 if node_id == voter.node_id and self._node.voters.is_voter(node_id, directory_id)
             ]
             found = max(
-                lives, key=lambda replica: replica.last_fetch_ms, default=ReplicaFetchState()
+                incarnations, key=lambda replica: replica.last_fetch_ms, default=ReplicaFetchState()
             )
             state = self._state(voter.node_id, found)
         if with_directory:

@@ -104,7 +104,7 @@ class RaftDriver:
         self._refused_by: set[int] = set()
         # This maps each node that reports another cluster id to the committed offset at its last
         # report.
-        self._strangers: dict[int, int] = {}
+        self._foreign_nodes: dict[int, int] = {}
         self._has_events = asyncio.Event()
         self._to_apply: deque[Apply] = deque()
         self._is_applying = False
@@ -208,18 +208,18 @@ class RaftDriver:
 
     def _require_same_cluster(self, event: ResponseReceived) -> None:
         """Stop this node if too few voters share its cluster id to form a majority."""
-        strangers, voters = self._strangers, self._node.voters
+        foreign_nodes, voters = self._foreign_nodes, self._node.voters
         if getattr(event.response, "error_code", 0) != ErrorCode.INCONSISTENT_CLUSTER_ID:
-            strangers.pop(event.node_id, None)
+            foreign_nodes.pop(event.node_id, None)
             return
         evidence = (
             f"this node belongs to cluster {self._cluster_id}, but node {event.node_id} of its "
             "quorum does not"
         )
-        if event.node_id not in strangers:
+        if event.node_id not in foreign_nodes:
             _LOG.error("%s", evidence)
-        committed = strangers[event.node_id] = self._history.committed.end_offset
-        if sum(strangers.get(voter) != committed for voter in voters.ids) >= voters.majority:
+        committed = foreign_nodes[event.node_id] = self._history.committed.end_offset
+        if sum(foreign_nodes.get(voter) != committed for voter in voters.ids) >= voters.majority:
             return
         if committed:
             raise HistoryConflictError(

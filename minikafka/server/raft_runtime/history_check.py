@@ -230,7 +230,11 @@ class HistoryCheck:
         reused = {voter.directory_id for voter in node.voters} - {node.directory_id}
         directories = {each for broker in own.brokers.values() for each in broker.log_dirs} - reused
         has_much_to_lose = own.topics or own.acls or own.scram_credentials or own.client_quotas
-        if has_much_to_lose and directories and not _have_common_past(own, snapshot, directories):
+        if (
+            has_much_to_lose
+            and directories
+            and not _have_common_history(own, snapshot, directories)
+        ):
             raise HistoryConflictError(
                 "the leader's snapshot contains none of this node's topics or log directories"
             )
@@ -245,7 +249,9 @@ def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id:
     return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
 
 
-def _have_common_past(own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]) -> bool:
+def _have_common_history(
+    own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]
+) -> bool:
     """Return whether the snapshot contains one of this node's topics or known `directories`.
 
     A broker process that has registered again is ignored, because it would register with any

@@ -13,6 +13,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING
 
+from minikafka.channel.errors import is_refusal
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import DescribeQuorumRequest
 from minikafka.protocol.metadata_records import encode_record
@@ -31,12 +32,11 @@ from minikafka.server.raft_runtime.description import describe_quorum
 from minikafka.server.raft_runtime.driver import RaftDriver
 from minikafka.server.raft_runtime.loading import bootstrap_addresses, bootstrap_ids, load_node
 from minikafka.server.raft_runtime.log import RaftLog
-from minikafka.server.raft_runtime.majority_check import majority_may_be_up
 from minikafka.server.raft_runtime.replay import MetadataReplay
 from minikafka.server.raft_runtime.snapshots import MetadataSnapshots
 from minikafka.server.raft_runtime.storage import StorageError
 from minikafka.server.raft_runtime.traffic import QuorumTraffic
-from minikafka.server.raft_runtime.waiting import LeaderWait
+from minikafka.server.raft_runtime.waiting import LeaderWaitLogger
 from minikafka.server.state_machine.commit_queue import CommitQueue
 
 if TYPE_CHECKING:
@@ -65,6 +65,8 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 _MAJORITY_CHECK_S = 0.1
 """The interval at which a resigned leader checks whether a successor can still be elected."""
+_CONNECT_TIMEOUT_S = 0.2
+"""The timeout for probing a voter. It can be short because a refusal arrives immediately."""
 
 
 class RaftManager:
@@ -215,7 +217,9 @@ class RaftManager:
             on_step=self._stepped,
             on_end=self._ended,
         )
-        self._wait = LeaderWait(self._node, bootstrap_ids(self._settings), driver.describe_peer)
+        self._wait = LeaderWaitLogger(
+            self._node, bootstrap_ids(self._settings), driver.describe_peer
+        )
         driver.start()
         snapshots = self._snapshots = MetadataSnapshots(
             settings=self._settings,
@@ -240,12 +244,12 @@ class RaftManager:
             return
         known: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-        def told(leader_id: int, epoch: int) -> None:
+        def on_leader_known(leader_id: int, epoch: int) -> None:
             if leader_id >= 0 and not known.done():
                 known.set_result(None)
 
         driver.step(ResignRequested())
-        self._leader_changed.append(told)
+        self._leader_changed.append(on_leader_known)
         try:
             async with asyncio.timeout(timeout_s):
                 while not known.done() and await self.may_have_majority():
@@ -253,11 +257,19 @@ class RaftManager:
         except TimeoutError:
             _LOG.warning("no new quorum leader was elected within %g s", timeout_s)
         finally:
-            self._leader_changed.remove(told)
+            self._leader_changed.remove(on_leader_known)
 
     async def may_have_majority(self) -> bool:
-        """Return whether enough voters may be running to elect a controller."""
-        return await majority_may_be_up(self._node, self._address_of)
+        """Return whether enough voters may be running to elect a controller.
+
+        All nodes of a cluster are often stopped together, and the last nodes need not wait for a
+        new controller. Only a voter that refuses connections counts as stopped.
+        """
+        node = self._node
+        addresses = [self._address_of(voter) for voter in node.voters.ids if voter != node.node_id]
+        known = (address for address in addresses if address is not None)
+        refusals = await asyncio.gather(*(_refuses_connections(*address) for address in known))
+        return len(node.voters.ids) - sum(refusals) >= node.voters.majority
 
     async def stop(self) -> None:
         """Flush and close the log. Callers that are waiting for a commit get `NOT_CONTROLLER`."""
@@ -386,3 +398,14 @@ class RaftManager:
         for waiter in self._waiting.take_all():
             if not waiter.done():
                 waiter.set_exception(KafkaError(ErrorCode.NOT_CONTROLLER))
+
+
+async def _refuses_connections(host: str, port: int) -> bool:
+    loop = asyncio.get_running_loop()
+    try:
+        async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+            transport, _ = await loop.create_connection(asyncio.Protocol, host, port)
+    except OSError as error:  # This includes TimeoutError.
+        return is_refusal(error)
+    transport.abort()
+    return False

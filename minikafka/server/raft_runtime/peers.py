@@ -83,25 +83,27 @@ class QuorumPeers:
         if len(peer.waiting) == 1:
             self._scope.spawn(self._connect(peer), f"connect to node {node_id}")
 
-    def send_api_versions(self, asked: SendApiVersions) -> None:
+    def send_api_versions(self, requested: SendApiVersions) -> None:
         """Ask a new voter for its kraft.version range.
 
         The result is reported through `on_outcome`.
         """
-        self._scope.spawn(self._find_kraft_versions(asked), f"versions of node {asked.voter_id}")
+        self._scope.spawn(
+            self._find_kraft_versions(requested), f"versions of node {requested.voter_id}"
+        )
 
-    async def _find_kraft_versions(self, asked: SendApiVersions) -> None:
+    async def _find_kraft_versions(self, requested: SendApiVersions) -> None:
         found = None
         try:
             channel = await self._channel_builder.open(
-                asked.host, asked.port, client_id=self._client_id, timeout_s=self._timeout_s
+                requested.host, requested.port, client_id=self._client_id, timeout_s=self._timeout_s
             )
         except ChannelError as error:
-            _LOG.info("node %d cannot become a voter: %s", asked.voter_id, error)
+            _LOG.info("node %d cannot become a voter: %s", requested.voter_id, error)
         else:
             found = channel.supported_features.get(KRAFT_VERSION, (0, 0))
             channel.close()
-        self._report(ApiVersionsReceived(asked.voter_id, found))
+        self._report(ApiVersionsReceived(requested.voter_id, found))
 
     def close(self) -> None:
         """Close all connections and stop reporting outcomes."""

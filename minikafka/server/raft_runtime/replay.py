@@ -136,8 +136,8 @@ def _replay(
     batch: MetadataBatch, records: Callable[..., None], control: Callable[..., None]
 ) -> None:
     """Pass a batch to `records` or to `control`, depending on its type."""
-    place = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
+    position = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
     if batch.records is None:
-        control(**place, kraft_version=batch.kraft_version)
+        control(**position, kraft_version=batch.kraft_version)
     else:
-        records(batch.records, **place)
+        records(batch.records, **position)

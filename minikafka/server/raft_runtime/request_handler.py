@@ -106,20 +106,20 @@ class RaftRequestHandler:
     def _add_snapshot(
         self, request: FetchSnapshotRequest, response: FetchSnapshotResponse, max_bytes: int
     ) -> None:
-        asked = request.topics[0].partitions[0]
+        requested = request.topics[0].partitions[0]
         data = response.topics[0].partitions[0]
-        end_offset, epoch = asked.snapshot_id.end_offset, asked.snapshot_id.epoch
-        found = self._log.read_snapshot(end_offset, epoch, max(asked.position, 0), max_bytes)
+        end_offset, epoch = requested.snapshot_id.end_offset, requested.snapshot_id.epoch
+        found = self._log.read_snapshot(end_offset, epoch, max(requested.position, 0), max_bytes)
         if found is None:
             data.error_code = ErrorCode.SNAPSHOT_NOT_FOUND
             return
         size, chunk = found
-        if not 0 <= asked.position < size:
+        if not 0 <= requested.position < size:
             data.error_code = ErrorCode.POSITION_OUT_OF_RANGE
             return
         data.snapshot_id = SnapshotId(end_offset=end_offset, epoch=epoch)
         data.size = size
-        data.position = asked.position
+        data.position = requested.position
         data.unaligned_records = chunk
 
 

@@ -180,7 +180,7 @@ def _agreed_cluster_id(
     node_id: int, found: dict[str, MetaProperties | None], given: str | None
 ) -> str | None:
     """Return the cluster id that all formatted directories share, or `given` if all are empty."""
-    agreed, said_by = given, "--cluster-id"
+    agreed, source = given, "--cluster-id"
     for path, meta in found.items():
         if meta is None:
             continue
@@ -191,10 +191,10 @@ def _agreed_cluster_id(
             )
         if agreed is not None and meta.cluster_id != agreed:
             raise StorageError(
-                f"{path}: this directory belongs to cluster {meta.cluster_id}, but {said_by} says "
+                f"{path}: this directory belongs to cluster {meta.cluster_id}, but {source} says "
                 f"{agreed}."
             )
-        agreed, said_by = meta.cluster_id, path
+        agreed, source = meta.cluster_id, path
     return agreed
 
 
@@ -230,9 +230,9 @@ class OwnAddress:
     def __init__(self, settings: BrokerSettings) -> None:
         own = settings.controller_listeners()
         names = {listener.name for listener in own}
-        told = [each for each in settings.advertised_listeners if each.name in names]
-        self._ports = {listener.port for listener in (*own, *told)}
-        self._hosts = {listener.host for listener in (*own, *told)}
+        advertised = [each for each in settings.advertised_listeners if each.name in names]
+        self._ports = {listener.port for listener in (*own, *advertised)}
+        self._hosts = {listener.host for listener in (*own, *advertised)}
         self._hosts |= {"localhost", "127.0.0.1", "::1", socket.gethostname()}
 
     def is_meant(self, server: str) -> bool:
@@ -295,8 +295,8 @@ def _write_metadata_files(disk: Disk, path: str, first: FirstMetadata) -> None:
 
 def own_voter(settings: BrokerSettings, directory_id: UUID) -> Voter:
     """Return this node as the initial dynamic voter, with its advertised controller listeners."""
-    told = {listener.name: listener for listener in settings.advertised_listeners}
-    listeners = [told.get(each.name, each) for each in settings.controller_listeners()]
+    advertised = {listener.name: listener for listener in settings.advertised_listeners}
+    listeners = [advertised.get(each.name, each) for each in settings.controller_listeners()]
     endpoints = [
         (listener.name, reachable_host(listener.host), max(listener.port, 0))
         for listener in listeners

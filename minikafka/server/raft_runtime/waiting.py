@@ -18,10 +18,10 @@ _LOG = logging.getLogger("minikafka.quorum")
 ELECTION_S: Final = 2.0
 """The time within which a normal election finishes."""
 _BACKOFF: Final = 4
-_LONGEST_SILENCE_S: Final = 300.0
+_MAX_WARNING_INTERVAL_S: Final = 300.0
 
 
-class LeaderWait:
+class LeaderWaitLogger:
     """Warns at growing intervals while there is no leader, and logs when a leader is found.
 
     The first warning comes after two seconds. `describe` returns a node's address and the outcome
@@ -75,4 +75,4 @@ class LeaderWait:
             "; ".join(map(self._describe, others or self._bootstrap_ids)),
         )
         self._was_reported = True
-        self._report_in(min(delay_s * _BACKOFF, _LONGEST_SILENCE_S))
+        self._report_in(min(delay_s * _BACKOFF, _MAX_WARNING_INTERVAL_S))

@@ -3,15 +3,15 @@
 from uuid import UUID
 
 from minikafka.server.metrics.partition_offsets import OffsetHistory
-from minikafka.server.metrics.recent import RecentGrowth
+from minikafka.server.metrics.recent import RecentIncrease
 
 
 def test_a_rate_is_of_the_last_minute_however_often_it_is_read():
-    growth = RecentGrowth(0, 0)
+    growth = RecentIncrease(0, 0)
     for second in range(1, 300):
         growth.rate(min(second, 100) * 10, second)
     assert growth.rate(1000, 300) == 0
-    assert RecentGrowth(0, 0).rate(6000, 600) == 10
+    assert RecentIncrease(0, 0).rate(6000, 600) == 10
 
 
 def test_lag_in_time_counts_from_the_scrape_that_first_saw_the_record():

@@ -87,7 +87,7 @@ def test_what_nobody_reads_is_bounded_and_counted(is_blocking: bool) -> None:
             found = re.search(rb"dropped (\d+) log lines", line)
             read_count += found is None
             dropped_count += int(found[1]) if found else 0
-            output._tell_dropped()  # as the loop's timer does
+            output._report_dropped()  # as the loop's timer does
     os.close(writing)
     assert read_count + dropped_count == 1000
     assert 0 < read_count * 3000 <= QUEUED_BYTES_MAX + (1 << 17)

@@ -22,7 +22,7 @@ from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.security.sasl import jwks
 from minikafka.server.security.sasl.configuration import JaasFile, MechanismConfig
-from minikafka.server.security.sasl.mechanism import Authenticated, LoginRefused
+from minikafka.server.security.sasl.mechanism import Authenticated, SaslAuthenticationError
 from minikafka.server.security.sasl.token_retriever import TokenRetriever
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 from minikafka.server.settings.broker import BrokerSettings
@@ -63,9 +63,9 @@ class Listener:
         outcome = server.evaluate(next(oauth_bearer(text, {"a": "b"})), NOW_S * 1000)
         if isinstance(outcome, Authenticated):
             return outcome.principal.name
-        with pytest.raises(LoginRefused) as raised:  # not even with a good token
+        with pytest.raises(SaslAuthenticationError) as raised:  # not even with a good token
             server.evaluate(next(oauth_bearer(token(), {})), NOW_S * 1000)
-        assert raised.value.told.encode() == outcome
+        assert raised.value.client_message.encode() == outcome
         assert text not in str(raised.value)
         return None
 
@@ -156,7 +156,7 @@ async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
     ]
     assert [listener.user_of(each) for each in bad] == [None] * len(bad)
     as_another = f"n,a=bob,\x01auth=Bearer {token()}\x01\x01".encode()
-    with pytest.raises(LoginRefused, match="authorization id that differs"):
+    with pytest.raises(SaslAuthenticationError, match="authorization id that differs"):
         listener.new_server().evaluate(as_another, NOW_S * 1000)
 
 

@@ -9,7 +9,7 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
-from minikafka.server.security.sasl.mechanism import LoginRefused
+from minikafka.server.security.sasl.mechanism import SaslAuthenticationError
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.sasl import (
@@ -49,7 +49,7 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
     server = mechanisms(values, options)["PLAIN"].new_server()
     assert server.evaluate(f"\0{user}\0x".encode(), 0).principal.name == user
     for other in {"general", "own", "given", "other"} - {user}:
-        with pytest.raises(LoginRefused):
+        with pytest.raises(SaslAuthenticationError):
             server.evaluate(f"\0{other}\0x".encode(), 0)
 
 

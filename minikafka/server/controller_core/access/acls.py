@@ -59,42 +59,42 @@ def create_acls(
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
     new: dict[tuple[object, ...], AclCreation] = {}
     results = []
-    for asked in request.creations:
-        reason = _invalid_reason(asked)
+    for requested in request.creations:
+        reason = _invalid_reason(requested)
         if reason is not None:
             code = ErrorCode.INVALID_REQUEST
             results.append(AclCreationResult(error_code=code, error_message=reason))
             continue
         results.append(AclCreationResult())
-        pattern = asked.resource_type, asked.resource_pattern_type, asked.resource_name
-        present = state.image.acls.of_pattern(*pattern).get(asked.principal, ())
-        if _entry(asked) not in map(_entry, present):
-            new[*pattern, *_entry(asked)] = asked
+        pattern = requested.resource_type, requested.resource_pattern_type, requested.resource_name
+        present = state.image.acls.of_pattern(*pattern).get(requested.principal, ())
+        if _entry(requested) not in map(_entry, present):
+            new[*pattern, *_entry(requested)] = requested
     if len(new) > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
         )
-    records = [_record(state.new_uuid(), asked) for asked in new.values()]
+    records = [_record(state.new_uuid(), requested) for requested in new.values()]
     return Decision(records, CreateAclsResponse(results=results))
 
 
-def _is_a_filter(asked: AclCreation) -> bool:
+def _is_a_filter(requested: AclCreation) -> bool:
     return (
-        asked.resource_type == ResourceType.ANY
-        or asked.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
-        or asked.operation == AclOperation.ANY
-        or asked.permission_type == PermissionType.ANY
+        requested.resource_type == ResourceType.ANY
+        or requested.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
+        or requested.operation == AclOperation.ANY
+        or requested.permission_type == PermissionType.ANY
     )
 
 
-def _invalid_reason(asked: AclCreation) -> str | None:
-    if asked.resource_type == ResourceType.CLUSTER and asked.resource_name != CLUSTER_NAME:
+def _invalid_reason(requested: AclCreation) -> str | None:
+    if requested.resource_type == ResourceType.CLUSTER and requested.resource_name != CLUSTER_NAME:
         return f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}"
-    if not asked.resource_name:
+    if not requested.resource_name:
         return "Invalid empty resource name"
-    if ":" not in asked.principal:
+    if ":" not in requested.principal:
         return (
-            f"Could not parse principal from `{asked.principal[:1000]}` (no colon is present "
+            f"Could not parse principal from `{requested.principal[:1000]}` (no colon is present "
             "separating the principal type from the principal name)"
         )
     return None
@@ -104,16 +104,16 @@ def _entry(acl: AclCreation | AccessControlEntryRecord) -> tuple[str, str, int, 
     return acl.principal, acl.host, acl.operation, acl.permission_type
 
 
-def _record(acl_id: UUID, asked: AclCreation) -> AccessControlEntryRecord:
+def _record(acl_id: UUID, requested: AclCreation) -> AccessControlEntryRecord:
     return AccessControlEntryRecord(
         id=acl_id,
-        resource_type=asked.resource_type,
-        resource_name=asked.resource_name,
-        pattern_type=asked.resource_pattern_type,
-        principal=asked.principal,
-        host=asked.host,
-        operation=asked.operation,
-        permission_type=asked.permission_type,
+        resource_type=requested.resource_type,
+        resource_name=requested.resource_name,
+        pattern_type=requested.resource_pattern_type,
+        principal=requested.principal,
+        host=requested.host,
+        operation=requested.operation,
+        permission_type=requested.permission_type,
     )
 
 

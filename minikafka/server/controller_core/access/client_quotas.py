@@ -54,16 +54,16 @@ def alter_client_quotas(
     state: ControllerState, request: AlterClientQuotasRequest, context: ControllerRequestContext
 ) -> Decision[AlterClientQuotasResponse]:
     """Set and remove client quotas. An entity that appears twice in the request is rejected."""
-    asked: dict[QuotaEntity, list[OpData]] = {}
+    requested: dict[QuotaEntity, list[OpData]] = {}
     repeated: set[QuotaEntity] = set()
     for entry in request.entries:
         entity = tuple(sorted({e.entity_type: e.entity_name for e in entry.entity}.items()))
-        if entity in asked or len({op.key for op in entry.ops}) < len(entry.ops):
+        if entity in requested or len({op.key for op in entry.ops}) < len(entry.ops):
             repeated.add(entity)
-        asked.setdefault(entity, entry.ops)
+        requested.setdefault(entity, entry.ops)
     records: list[MetadataRecord] = []
     entries = []
-    for entity, operations in asked.items():
+    for entity, operations in requested.items():
         answer = AlterClientQuotasResponseEntryData(
             error_message=None,
             entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],

@@ -203,8 +203,8 @@ def _require_owner_or_renewer(token: DelegationTokenRecord, principal: KafkaPrin
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH)
 
 
-def _at_most(configured_ms: int, asked_ms: int) -> int:
-    return min(configured_ms, asked_ms) if asked_ms > 0 else configured_ms
+def _at_most(configured_ms: int, requested_ms: int) -> int:
+    return min(configured_ms, requested_ms) if requested_ms > 0 else configured_ms
 
 
 def _expiring_at(token: DelegationTokenRecord, wall_ms: int) -> DelegationTokenRecord:

@@ -55,15 +55,15 @@ def alter_user_scram_credentials(
         changes.setdefault(upsertion.name, []).append(upsertion)
     records: list[MetadataRecord] = []
     results = []
-    for user, asked in changes.items():
+    for user, requested in changes.items():
         result = AlterUserScramCredentialsResult(user=user, error_message=None)
         try:
-            if len(asked) > 1:
+            if len(requested) > 1:
                 raise KafkaError(
                     ErrorCode.DUPLICATE_RESOURCE,
                     "A user credential cannot be altered twice in the same request",
                 )
-            records.append(_record(state, asked[0]))
+            records.append(_record(state, requested[0]))
         except KafkaError as error:
             result.error_code, result.error_message = error.code, error.message
         results.append(result)

@@ -53,14 +53,14 @@ def assign_replicas_to_dirs(
     broker = check_broker_epoch(state, request.broker_id, request.broker_epoch)
     records: dict[tuple[UUID, int], MetadataRecord] = {}
     directories = []
-    for asked in request.directories:
+    for requested in request.directories:
         topics = []
-        for topic in asked.topics:
+        for topic in requested.topics:
             results = []
             for index in (partition.partition_index for partition in topic.partitions):
                 result = AssignReplicasToDirsResponsePartitionData(partition_index=index)
                 try:
-                    record = _assigned(state, broker, topic.topic_id, index, asked.id)
+                    record = _assigned(state, broker, topic.topic_id, index, requested.id)
                 except KafkaError as error:
                     result.error_code = error.code
                 else:
@@ -70,7 +70,9 @@ def assign_replicas_to_dirs(
             topics.append(
                 AssignReplicasToDirsResponseTopicData(topic_id=topic.topic_id, partitions=results)
             )
-        directories.append(AssignReplicasToDirsResponseDirectoryData(id=asked.id, topics=topics))
+        directories.append(
+            AssignReplicasToDirsResponseDirectoryData(id=requested.id, topics=topics)
+        )
     response = AssignReplicasToDirsResponse(directories=directories)
     return Decision(list(records.values()), response, atomic=False)
 

@@ -59,22 +59,24 @@ def alter_partition(
     # Resolve the defaults only once, because a request may name thousands of partitions.
     defaults = state.topic_defaults()
     topics = []
-    for asked in request.topics:
+    for requested in request.topics:
         results = []
-        for proposal in asked.partitions:
+        for proposal in requested.partitions:
             index = proposal.partition_index
             try:
                 partition, record = _altered(
-                    state, request.broker_id, asked.topic_id, proposal, defaults
+                    state, request.broker_id, requested.topic_id, proposal, defaults
                 )
             except KafkaError as error:
                 result = _refusal(index, error.code)
             else:
                 if record is not None:
-                    changes[asked.topic_id, index] = record
+                    changes[requested.topic_id, index] = record
                 result = _result(index, partition, record, request.broker_id)
             results.append(result)
-        topics.append(AlterPartitionResponseTopicData(topic_id=asked.topic_id, partitions=results))
+        topics.append(
+            AlterPartitionResponseTopicData(topic_id=requested.topic_id, partitions=results)
+        )
     records = list(changes.values())
     return Decision(records, AlterPartitionResponse(topics=topics), atomic=False)
 
@@ -164,10 +166,10 @@ def _change(
 
 
 def _result(
-    index: int, partition: PartitionImage, record: PartitionChangeRecord | None, asked_by: int
+    index: int, partition: PartitionImage, record: PartitionChangeRecord | None, requester_id: int
 ) -> AlterPartitionResponsePartitionData:
     if record is not None:
-        if record.leader not in (LEADER_UNCHANGED, asked_by):
+        if record.leader not in (LEADER_UNCHANGED, requester_id):
             # The change completes a reassignment that moves the leadership. The old leader learns
             # the new state from the metadata log.
             return _refusal(index, ErrorCode.NEW_LEADER_ELECTED)

@@ -60,21 +60,21 @@ def elect_leaders(
 
     Raises `INVALID_REQUEST` for an unknown election type.
     """
-    asked = request.topic_partitions
-    if asked is not None and not asked:
+    requested = request.topic_partitions
+    if requested is not None and not requested:
         return Decision([], ElectLeadersResponse())
     if request.election_type not in list(ElectionType):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}"
         )
     elections = _Elections(state, ElectionType(request.election_type))
-    if asked is None:
+    if requested is None:
         results = [
             elections.of_topic(topic.name, topic.partitions, only_needed=True)
             for topic in state.image.topics.values()
         ]
     else:
-        results = [elections.of_topic(topic.topic, topic.partitions) for topic in asked]
+        results = [elections.of_topic(topic.topic, topic.partitions) for topic in requested]
     response = ElectLeadersResponse(replica_election_results=results)
     return Decision(elections.records, response, atomic=False)
 
@@ -127,19 +127,19 @@ class _Elections:
         if (name, index) in self._elected or self._needs_no_election(partition):
             raise KafkaError(ErrorCode.ELECTION_NOT_NEEDED)
         target = PartitionTarget(partition)
-        begins_anew = None
+        reset_replica = None
         if self._kind is ElectionType.UNCLEAN:
-            begins_anew = self._replica_to_begin_anew(partition)
-        if begins_anew is not None:
-            target.isr = [begins_anew]
+            reset_replica = self._replica_to_reset(partition)
+        if reset_replica is not None:
+            target.isr = [reset_replica]
             target.directories = list(partition.directories)
-            target.directories[partition.replicas.index(begins_anew)] = UNASSIGNED
+            target.directories[partition.replicas.index(reset_replica)] = UNASSIGNED
         record = change_partition(
             topic.topic_id,
             index,
             target,
             may_lead=lambda replica: (
-                replica == begins_anew or may_lead(self._state, partition, replica)
+                replica == reset_replica or may_lead(self._state, partition, replica)
             ),
             rules=self._state.partition_rules(topic, self._defaults),
             election=_ELECTIONS[self._kind],
@@ -153,7 +153,7 @@ class _Elections:
         self._elected.add((name, index))
         return record
 
-    def _replica_to_begin_anew(self, partition: PartitionImage) -> int | None:
+    def _replica_to_reset(self, partition: PartitionImage) -> int | None:
         """Return the replica that must start with an empty log, or None if that is unnecessary.
 
         This is the first replica on an active broker, if all such replicas are in offline

@@ -69,19 +69,19 @@ def alter_partition_reassignments(
     responses = []
     for topic in request.topics:
         results = []
-        for asked in topic.partitions:
+        for requested in topic.partitions:
             result = ReassignablePartitionResponse(
-                partition_index=asked.partition_index, error_message=None
+                partition_index=requested.partition_index, error_message=None
             )
             try:
-                record = _reassign(state, topic.name, asked, may_resize=may_resize)
+                record = _reassign(state, topic.name, requested, may_resize=may_resize)
             except KafkaError as error:
                 result.error_code = error.code
                 if error.code is not ErrorCode.NO_REASSIGNMENT_IN_PROGRESS:
                     result.error_message = error.message
             else:
                 if record is not None:
-                    records[topic.name, asked.partition_index] = record
+                    records[topic.name, requested.partition_index] = record
             results.append(result)
         responses.append(ReassignableTopicResponse(name=topic.name, partitions=results))
     return Decision(
@@ -95,27 +95,27 @@ def alter_partition_reassignments(
 
 
 def _reassign(
-    state: ControllerState, name: str, asked: ReassignablePartition, *, may_resize: bool
+    state: ControllerState, name: str, requested: ReassignablePartition, *, may_resize: bool
 ) -> PartitionChangeRecord | None:
     """Return the record that starts or cancels a reassignment, or None if nothing changes."""
-    index = asked.partition_index
+    index = requested.partition_index
     topic = state.image.topics.get(name)
     if topic is None:
         raise _unknown(f"Unable to find a topic named {name}.")
     partition = topic.partitions.get(index)
     if partition is None:
         raise _unknown(f"Unable to find partition {name}:{index}.")
-    if asked.replicas is None:
+    if requested.replicas is None:
         return _cancel(state, topic, index, partition)
-    check_assignment(state, asked.replicas, None)
+    check_assignment(state, requested.replicas, None)
     size = target_replication_factor(partition)
-    if not may_resize and len(asked.replicas) != size:
+    if not may_resize and len(requested.replicas) != size:
         raise KafkaError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"The replication factor is changed from {size} to {len(asked.replicas)}",
+            f"The replication factor is changed from {size} to {len(requested.replicas)}",
         )
     target = PartitionTarget(partition)
-    target.replicas, target.adding, target.removing = plan(partition, asked.replicas)
+    target.replicas, target.adding, target.removing = plan(partition, requested.replicas)
     return _change(state, topic, index, target, Election.ONLINE)
 
 
@@ -184,14 +184,14 @@ def list_partition_reassignments(
     """List the reassignments in progress for the requested partitions, or for all partitions."""
     image = state.image
     if request.topics is None:
-        asked: Iterable[tuple[str, Iterable[int]]] = (
+        requested: Iterable[tuple[str, Iterable[int]]] = (
             (topic.name, topic.partitions) for topic in image.topics.values()
         )
     else:
-        asked = ((topic.name, topic.partition_indexes) for topic in request.topics)
+        requested = ((topic.name, topic.partition_indexes) for topic in request.topics)
     ongoing = (
         OngoingTopicReassignment(name=name, partitions=_ongoing(image, name, indexes))
-        for name, indexes in asked
+        for name, indexes in requested
     )
     return Decision(
         [],

@@ -121,7 +121,7 @@ class ClusterSeries:
             family.add(1, f'id="{own.broker_id}",{address}')
 
     def _write_controller(self, out: Exposition, counts: Counter[str]) -> None:
-        for name, meaning, value in (
+        for name, help_text, value in (
             (
                 "activecontrollercount",
                 "1 if this is the active controller.",
@@ -138,7 +138,7 @@ class ClusterSeries:
                 counts["not preferred"],
             ),
         ):
-            out.gauge(f"kafka_controller_kafkacontroller_{name}", meaning).add(value)
+            out.gauge(f"kafka_controller_kafkacontroller_{name}", help_text).add(value)
         name = "kafka_controller_controllerstats_uncleanleaderelections_total"
         out.counter(
             name, "Unclean leader elections while this node was the active controller."

@@ -9,7 +9,7 @@ from minikafka import __version__
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.process_usage import open_descriptors, process_usage, thread_cpu_s
 from minikafka.server.metrics.exposition import label
-from minikafka.server.metrics.recent import RecentGrowth
+from minikafka.server.metrics.recent import RecentIncrease
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -28,11 +28,11 @@ def write_process(
         1, f'node_id="{settings.node_id}",version="{__version__}"'
     )
     if settings.is_broker:
-        meaning = (
+        help_text = (
             "Broker state: 1 starting, 2 recovery, 3 running, 6 controlled shutdown, 7 shutting "
             "down."
         )
-        out.gauge("kafka_server_kafkaserver_brokerstate", meaning).add(phase.broker_state)
+        out.gauge("kafka_server_kafkaserver_brokerstate", help_text).add(phase.broker_state)
     usage = process_usage()
     out.gauge("process_start_time_seconds", "Start time of the process in Unix seconds.").add(
         started_s
@@ -89,7 +89,7 @@ class LoopLoad:
     """Measures the idle fraction of the event loop. Create and use it on the loop's thread."""
 
     def __init__(self) -> None:
-        self._cpu_s = RecentGrowth(thread_cpu_s(), real_time_s())
+        self._cpu_s = RecentIncrease(thread_cpu_s(), real_time_s())
 
     def write(self, out: Exposition) -> None:
         """Write the idle fraction under Kafka's names for the network and the handler threads."""

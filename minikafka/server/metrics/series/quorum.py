@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.runtime.clock import real_time_s
-from minikafka.server.metrics.recent import RecentGrowth
+from minikafka.server.metrics.recent import RecentIncrease
 from minikafka.server.raft_core.states import FollowerState
 
 if TYPE_CHECKING:
@@ -20,9 +20,9 @@ class QuorumSeries:
     def __init__(self, quorum: RaftManager) -> None:
         self._quorum = quorum
         now_s = real_time_s()
-        self._records = RecentGrowth(quorum.log_end_offset, now_s)
-        self._commits = RecentGrowth(0, now_s)
-        self._commit_wait_s = RecentGrowth(0, now_s)
+        self._records = RecentIncrease(quorum.log_end_offset, now_s)
+        self._commits = RecentIncrease(0, now_s)
+        self._commit_wait_s = RecentIncrease(0, now_s)
 
     def write(self, out: Exposition) -> None:
         """Write the equivalents of Kafka's `raft-metrics` and `raft-channel-metrics`."""
@@ -32,7 +32,7 @@ class QuorumSeries:
         commits, _ = self._commits.observe(traffic.commits, now_s)
         wait_s, _ = self._commit_wait_s.observe(traffic.commit_wait_s, now_s)
         vote = node.node_id if node.is_leader else node.state.election_state().voted_id
-        for name, meaning, value in (
+        for name, help_text, value in (
             ("current_leader", "Id of the quorum leader, or -1 if unknown.", quorum.leader_id),
             ("current_epoch", "Current epoch of the metadata quorum.", node.epoch),
             ("current_vote", "Id of the node that this node voted for, or -1.", vote),
@@ -58,17 +58,17 @@ class QuorumSeries:
                 commits and wait_s * 1000 / commits,
             ),
         ):
-            out.gauge(f"kafka_server_raftmetrics_{name}", meaning).add(value)
+            out.gauge(f"kafka_server_raftmetrics_{name}", help_text).add(value)
         out.gauge("kafka_server_raftmetrics_current_state", "This node's role in the quorum.").add(
             1, f'current_state="{_state_name(node)}"'
         )
-        for name, meaning, value in (
+        for name, help_text, value in (
             ("request", "Raft requests sent to other nodes.", traffic.requests),
             ("outgoing_byte", "Bytes sent in Raft requests.", traffic.request_bytes),
             ("response", "Raft responses received.", traffic.responses),
             ("incoming_byte", "Bytes received in Raft responses.", traffic.response_bytes),
         ):
-            out.counter(f"kafka_server_raftchannelmetrics_{name}_total", meaning).add(value)
+            out.counter(f"kafka_server_raftchannelmetrics_{name}_total", help_text).add(value)
 
 
 def _state_name(node: RaftNode) -> str:

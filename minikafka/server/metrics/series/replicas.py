@@ -28,8 +28,8 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
         "kafka_cluster_partition_replicascount", "Number of replicas assigned to the partition."
     )
     states = [
-        (name, out.gauge(f"kafka_cluster_partition_{name}", meaning))
-        for name, meaning in (
+        (name, out.gauge(f"kafka_cluster_partition_{name}", help_text))
+        for name, help_text in (
             ("underreplicated", "1 if the partition is under-replicated."),
             ("underminisr", "1 if the ISR is below min.insync.replicas."),
             ("atminisr", "1 if the ISR is at min.insync.replicas."),
@@ -66,7 +66,7 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
 
 
 def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str]) -> None:
-    for name, meaning, value in (
+    for name, help_text, value in (
         ("partitioncount", "Number of replicas on this broker.", counts["replicas"]),
         ("leadercount", "Number of partitions that this broker leads.", counts["leaders"]),
         (
@@ -85,7 +85,7 @@ def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str
             counts["atminisr"],
         ),
     ):
-        out.gauge(f"kafka_server_replicamanager_{name}", meaning).add(value)
+        out.gauge(f"kafka_server_replicamanager_{name}", help_text).add(value)
     online = services.replicas.log_manager.online_directories
     out.gauge(
         "kafka_log_logmanager_offlinelogdirectorycount", "Number of offline log directories."

@@ -77,8 +77,8 @@ class RequestTimes:
     def write(self, out: Exposition) -> Iterator[None]:
         """Write the latency quantiles of the last five minutes in ms, or 0 without samples."""
         oldest_s = real_time_s() - _SAMPLE_AGE_MAX_S
-        for position, (part, meaning) in enumerate(_PARTS):
-            family = out.gauge(f"kafka_network_requestmetrics_{part}timems", meaning)
+        for position, (part, help_text) in enumerate(_PARTS):
+            family = out.gauge(f"kafka_network_requestmetrics_{part}timems", help_text)
             for kind, samples in self._samples.items():
                 times_s = sorted(s.parts_s[position] for s in samples if s.ended_s >= oldest_s)
                 for quantile in _QUANTILES:

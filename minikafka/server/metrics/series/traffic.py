@@ -63,8 +63,8 @@ class BrokerTraffic:
     def write(self, out: Exposition) -> Iterator[None]:
         """Write each counter per topic and, as Kafka does, as a total without the `topic` label."""
         families = {
-            field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", meaning)
-            for field, name, meaning in _COUNTERS
+            field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", help_text)
+            for field, name, help_text in _COUNTERS
         }
         sums = self._of_deleted.copy()
         for (name, _), traffic in self._topics.copy().items():

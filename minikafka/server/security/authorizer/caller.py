@@ -32,7 +32,7 @@ class Caller:
         self.acl_generation = None if authorizer is None else authorizer.image.acls.generation
         """A token that changes whenever any ACL changes, or None if there is no authorizer."""
 
-    def may(self, right: Right, name: str = CLUSTER_NAME) -> bool:
+    def may(self, permission: Right, name: str = CLUSTER_NAME) -> bool:
         """Return whether the caller has a permission, without logging a denial.
 
         Use this method to filter lists, or when another permission would also be sufficient.
@@ -40,27 +40,27 @@ class Caller:
         authorizer = self._authorizer
         if authorizer is None:
             return True
-        allowed = authorizer.operations(self.principal, self.host, right.resource_type, name)
-        return allowed & right.bit != 0
+        allowed = authorizer.operations(self.principal, self.host, permission.resource_type, name)
+        return allowed & permission.bit != 0
 
-    def may_on_any(self, right: Right) -> bool:
+    def may_on_any(self, permission: Right) -> bool:
         """Return whether the caller has the permission on at least one possible resource name."""
         authorizer = self._authorizer
-        return authorizer is None or authorizer.allows_any(self.principal, self.host, right)
+        return authorizer is None or authorizer.allows_any(self.principal, self.host, permission)
 
-    def denial(self, right: Right, name: str = CLUSTER_NAME) -> KafkaError | None:
+    def denial(self, permission: Right, name: str = CLUSTER_NAME) -> KafkaError | None:
         """Return None if the caller has the permission. Otherwise log and return the error."""
         authorizer = self._authorizer
-        if authorizer is None or right.bit & authorizer.operations(
-            self.principal, self.host, right.resource_type, name
+        if authorizer is None or permission.bit & authorizer.operations(
+            self.principal, self.host, permission.resource_type, name
         ):
             return None
-        authorizer.audit.denied(str(self.principal), self.host, right, name)
-        return KafkaError(right.denial)
+        authorizer.audit.denied(str(self.principal), self.host, permission, name)
+        return KafkaError(permission.denial)
 
-    def require(self, right: Right, name: str = CLUSTER_NAME) -> None:
+    def require(self, permission: Right, name: str = CLUSTER_NAME) -> None:
         """Raise the resource type's authorization error if the caller lacks the permission."""
-        error = self.denial(right, name)
+        error = self.denial(permission, name)
         if error is not None:
             raise error
 

@@ -66,10 +66,10 @@ class Right(Enum):
 
 REPORTED_OPERATIONS: Final = {
     resource_type: sum(
-        right.bit
-        for right in Right
+        permission.bit
+        for permission in Right
         # Kafka honors DELETE on the cluster, but does not report it.
-        if right.resource_type is resource_type and right is not Right.DELETE_IN_CLUSTER
+        if permission.resource_type is resource_type and permission is not Right.DELETE_IN_CLUSTER
     )
     for resource_type in _DENIALS
 }
@@ -87,13 +87,15 @@ ALTER_CONFIGS: Final = (
 )
 
 
-def right_on_configs(rights: tuple[Right, Right, Right], kind: int, name: str) -> tuple[Right, str]:
+def right_on_configs(
+    permissions: tuple[Right, Right, Right], kind: int, name: str
+) -> tuple[Right, str]:
     """Return the permission and the resource name to check for access to a config resource.
 
     The first argument is `DESCRIBE_CONFIGS` or `ALTER_CONFIGS`. Broker, broker logger and client
     metrics resources are authorized as the cluster.
     """
-    of_topic, of_group, of_cluster = rights
+    of_topic, of_group, of_cluster = permissions
     if kind == TOPIC_RESOURCE:
         return of_topic, name
     return (of_group, name) if kind == GROUP_RESOURCE else (of_cluster, CLUSTER_NAME)

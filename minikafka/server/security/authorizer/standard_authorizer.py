@@ -42,14 +42,14 @@ _IMPLIED: Final[dict[int, int]] = {
 """The extra operations that an ALLOW for each operation implies. A DENY implies nothing."""
 _ANY_NAME: Final = "hardcode"
 """The resource name that Kafka tries first when checking for a permission on any resource."""
-MAX_REMEMBERED: Final = 50_000
-_MAX_REMEMBERED_NAME: Final = 255
+MAX_CACHE_ENTRIES: Final = 50_000
+_MAX_CACHED_NAME_LENGTH: Final = 255
 
 
 class Audit(Protocol):
     """The interface through which the authorizer reports denied requests."""
 
-    def denied(self, principal: str, host: str, right: Right, name: str) -> None:
+    def denied(self, principal: str, host: str, permission: Right, name: str) -> None:
         """Report that all or part of a request was denied for lack of a permission on `name`."""
 
     def too_early(self, principal: str) -> None:
@@ -66,9 +66,9 @@ class StandardAuthorizer:
     """
 
     __slots__ = (
+        "_cache",
         "_generation",
         "_is_loaded",
-        "_remembered",
         "_super_users",
         "_without_acls",
         "audit",
@@ -89,7 +89,7 @@ class StandardAuthorizer:
         self._super_users = super_users(settings)
         self._without_acls = _EVERYTHING if settings.allow_everyone_if_no_acl_found else 0
         self._generation = image.acls.generation
-        self._remembered: dict[tuple[KafkaPrincipal, str, int, str], int] = {}
+        self._cache: dict[tuple[KafkaPrincipal, str, int, str], int] = {}
 
     def operations(
         self, principal: KafkaPrincipal, host: str, resource_type: int, name: str
@@ -101,36 +101,38 @@ class StandardAuthorizer:
         """
         generation = self.image.acls.generation
         if generation is not self._generation:
-            self._generation, self._remembered = generation, {}
-        question = principal, host, resource_type, name
-        allowed = self._remembered.get(question)
+            self._generation, self._cache = generation, {}
+        key = principal, host, resource_type, name
+        allowed = self._cache.get(key)
         if allowed is None:
             allowed = self._decide(str(principal), host, resource_type, name)
-            if len(self._remembered) >= MAX_REMEMBERED:
-                self._remembered.clear()
-            if len(name) <= _MAX_REMEMBERED_NAME:
-                self._remembered[question] = allowed
+            if len(self._cache) >= MAX_CACHE_ENTRIES:
+                self._cache.clear()
+            if len(name) <= _MAX_CACHED_NAME_LENGTH:
+                self._cache[key] = allowed
         return allowed
 
-    def allows_any(self, principal: KafkaPrincipal, host: str, right: Right) -> bool:
+    def allows_any(self, principal: KafkaPrincipal, host: str, permission: Right) -> bool:
         """Return whether some ALLOW grants the permission and no DENY fully covers it (KIP-679)."""
-        if self.operations(principal, host, right.resource_type, _ANY_NAME) & right.bit:
+        if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True
         principals, hosts = (str(principal), WILDCARD_PRINCIPAL), _hosts(host)
 
-        def counts(acl: AccessControlEntryRecord, permission: PermissionType) -> bool:
+        def counts(acl: AccessControlEntryRecord, kind: PermissionType) -> bool:
             return (
                 acl.principal in principals
-                and acl.permission_type == permission
-                and acl.resource_type == right.resource_type
+                and acl.permission_type == kind
+                and acl.resource_type == permission.resource_type
                 and acl.host in hosts
-                and _bits(acl) & right.bit != 0
+                and _bits(acl) & permission.bit != 0
             )
 
         def is_covered(allowing: AccessControlEntryRecord) -> bool:
             return any(
                 counts(acl, PermissionType.DENY) and _covers(acl, allowing)
-                for acls in self.image.acls.applying_to(right.resource_type, allowing.resource_name)
+                for acls in self.image.acls.applying_to(
+                    permission.resource_type, allowing.resource_name
+                )
                 for each in principals
                 for acl in acls.get(each, ())
             )

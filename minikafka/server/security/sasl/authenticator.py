@@ -27,7 +27,11 @@ from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, Sas
 from minikafka.protocol.primitives import uvarint
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.protocol.types import Message
-from minikafka.server.security.sasl.mechanism import Authenticated, LoginRefused, SaslServer
+from minikafka.server.security.sasl.mechanism import (
+    Authenticated,
+    SaslAuthenticationError,
+    SaslServer,
+)
 
 _REAUTHENTICATION_INTERVAL_MS: Final = 1000
 _API_VERSIONS_MAX: Final = 4
@@ -108,7 +112,7 @@ class SaslAuthenticator:
         if self._state is _State.BARE_TOKENS:
             try:
                 return Reply(self._evaluate(bytes(frame), now_ms, wall_ms))
-            except LoginRefused as error:
+            except SaslAuthenticationError as error:
                 return self._refuse(None, f"{self._mechanism} with {error}")
         header, start = split_request(frame[:_SMALL_BYTES])
         key, body = header.request_api_key, frame[start:]
@@ -155,10 +159,10 @@ class SaslAuthenticator:
         response = SaslAuthenticateResponse()
         try:
             response.auth_bytes = self._evaluate(token, now_ms, wall_ms)
-        except LoginRefused as error:
+        except SaslAuthenticationError as error:
             during = "authentication" if self.principal is None else "re-authentication"
             response.error_code = ErrorCode.SASL_AUTHENTICATION_FAILED
-            response.error_message = error.told or (
+            response.error_message = error.client_message or (
                 f"Authentication failed during {during} due to invalid credentials with SASL "
                 f"mechanism {self._mechanism}"
             )
@@ -170,7 +174,7 @@ class SaslAuthenticator:
     def _evaluate(self, token: bytes, now_ms: int, wall_ms: int) -> bytes:
         """Pass a token to the mechanism and return its reply, starting a session on success.
 
-        Raises `LoginRefused` if authentication fails.
+        Raises `SaslAuthenticationError` if authentication fails.
         """
         assert self._server is not None, "the handshake must choose a mechanism first"
         outcome = self._server.evaluate(token, wall_ms)
@@ -178,7 +182,7 @@ class SaslAuthenticator:
             return outcome
         before, now = self.principal, outcome.principal
         if before is not None and before.name != now.name:
-            raise LoginRefused(
+            raise SaslAuthenticationError(
                 f"the credentials of {now} in a session of {before}",
                 "Cannot change principals during re-authentication from "
                 f"{before.type}.{before.name[:255]}: {now.type}.{now.name[:255]}",

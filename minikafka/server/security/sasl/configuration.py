@@ -104,10 +104,10 @@ class MechanismConfig:
         own_section = f"{self.listener.lower()}.{_SECTION}"
         entries = jaas_file.section(own_section) or jaas_file.section(_SECTION)
         if not entries:
-            place = jaas_file.path or f"a file named in KAFKA_OPTS with -D{_JAAS_FILE}=FILE"
+            location = jaas_file.path or f"a file named in KAFKA_OPTS with -D{_JAAS_FILE}=FILE"
             raise self.error(
                 f"no JAAS entry. Set {self.prefix}{key}, or add a section {_SECTION} or "
-                f"{own_section} in {place}"
+                f"{own_section} in {location}"
             )
         return entries
 

@@ -37,7 +37,7 @@ class ProviderKeys:
     def __init__(self, config: MechanismConfig) -> None:
         """Read the JWKS settings. Raises `SecurityConfigError` if the URL is invalid."""
         self._endpoint = Endpoint(config, "sasl.oauthbearer.jwks.endpoint.url")
-        self._refresh_s, self._backoff_s, self._patience_s = (
+        self._refresh_s, self._backoff_s, self._retry_for_s = (
             config.value(key) / 1000
             for key in (
                 "sasl.oauthbearer.jwks.endpoint.refresh.ms",
@@ -84,8 +84,10 @@ class ProviderKeys:
         """Refresh the keys periodically until the task is cancelled."""
         while True:
             try:
-                ask = self._endpoint.ask({}, backoff_s=self._backoff_s, patience_s=self._patience_s)
-                self._take(await ask)
+                fetch = self._endpoint.fetch(
+                    {}, backoff_s=self._backoff_s, retry_for_s=self._retry_for_s
+                )
+                self._take(await fetch)
             except (OSError, ValueError) as error:
                 self._failed(error)
             self._was_tried.set()
@@ -110,7 +112,7 @@ class ProviderKeys:
         self._keys, self._failure = read_key_set(document), None
 
     def _failed(self, error: Exception) -> None:
-        failure = f"the JWKS at {self._endpoint.shown} cannot be read: {error}"
+        failure = f"the JWKS at {self._endpoint.display_url} cannot be read: {error}"
         if failure != self._failure:
             logger.warning("%s; continuing with %d cached key(s)", failure, len(self._keys))
         self._failure = failure

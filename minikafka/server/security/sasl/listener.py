@@ -67,7 +67,7 @@ def offer(
     return Mechanism(new_server, config.value("connections.max.reauth.ms"))
 
 
-def takes_unsigned_tokens(config: MechanismConfig) -> bool:
+def accepts_unsigned_tokens(config: MechanismConfig) -> bool:
     """Return whether the mechanism accepts unsigned tokens, which anyone can forge."""
     handler = config.own_text("sasl.server.callback.handler.class")
     return config.mechanism == "OAUTHBEARER" and handler != JWT_VALIDATOR

@@ -13,17 +13,17 @@ class Authenticated(NamedTuple):
     expires_wall_ms: int | None = None
 
 
-class LoginRefused(Exception):
+class SaslAuthenticationError(Exception):
     """Raised when a client fails to authenticate. The exception's message is for the log.
 
-    `told` is the message for the client, which must not reveal which users exist. If it is None,
-    the client gets a generic error. Neither message may contain a secret or an unknown user name,
-    which could be a misplaced password.
+    `client_message` is the message for the client, which must not reveal which users exist. If it
+    is None, the client gets a generic error. Neither message may contain a secret or an unknown
+    user name, which could be a misplaced password.
     """
 
-    def __init__(self, reason: str, told: str | None = None) -> None:
+    def __init__(self, reason: str, client_message: str | None = None) -> None:
         super().__init__(reason)
-        self.told = told
+        self.client_message = client_message
 
 
 class SaslServer(Protocol):
@@ -32,15 +32,15 @@ class SaslServer(Protocol):
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
         """Process a client message, and return either the next challenge or the final result.
 
-        Raises `LoginRefused` if authentication fails.
+        Raises `SaslAuthenticationError` if authentication fails.
         """
         ...
 
 
-def require_own_identity(authorization_id: str, user: str) -> None:
-    """Raise `LoginRefused` if the client asks to act as another user, which SASL would allow."""
+def require_matching_authorization_id(authorization_id: str, user: str) -> None:
+    """Reject a client that asks to act as another user, which SASL would otherwise allow."""
     if authorization_id not in ("", user):
-        raise LoginRefused(
+        raise SaslAuthenticationError(
             f"an authorization id that differs from the user {user!r}",
             "Authentication failed: Client requested an authorization id that is different from "
             "username",

@@ -14,8 +14,12 @@ from minikafka.server.security.sasl.configuration import (
     MechanismConfig,
     require_supported,
 )
-from minikafka.server.security.sasl.listener import SaslListener, offer, takes_unsigned_tokens
-from minikafka.server.security.sasl.node_login import NewExchange, NodeLogin, own_exchanges
+from minikafka.server.security.sasl.listener import SaslListener, accepts_unsigned_tokens, offer
+from minikafka.server.security.sasl.node_login import (
+    NewExchange,
+    NodeLogin,
+    client_exchange_factory,
+)
 from minikafka.server.security.sasl.scram import ScramCredentials
 
 if TYPE_CHECKING:
@@ -95,7 +99,7 @@ class NodeSasl:
             self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
 
     def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
-        if any(map(takes_unsigned_tokens, self._configs(settings, name))):
+        if any(map(accepts_unsigned_tokens, self._configs(settings, name))):
             logger.warning(
                 "the listener %s accepts unsigned tokens, so any client can authenticate as any "
                 "user",
@@ -133,7 +137,7 @@ class NodeSasl:
                 "communication"
             )
         config = MechanismConfig(settings, name, mechanism, self._jaas_file)
-        return mechanism, own_exchanges(config, self._wall_clock, self._scope)
+        return mechanism, client_exchange_factory(config, self._wall_clock, self._scope)
 
     def _jwt_validator(self, config: MechanismConfig) -> Validator:
         try:

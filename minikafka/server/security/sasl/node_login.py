@@ -76,7 +76,9 @@ class NodeLogin:
             )
 
 
-def own_exchanges(config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> NewExchange:
+def client_exchange_factory(
+    config: MechanismConfig, wall_clock: WallClock, scope: Scope
+) -> NewExchange:
     """Return a factory for this node's client-side SASL exchanges.
 
     Raises `SecurityConfigError` for invalid options. Missing credentials cause an error only on

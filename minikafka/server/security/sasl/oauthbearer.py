@@ -14,7 +14,7 @@ from typing import Any, Final
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
-    LoginRefused,
+    SaslAuthenticationError,
     unescape_name,
 )
 
@@ -43,7 +43,7 @@ class OAuthBearerServer:
 
     def __init__(self, validate: Validator) -> None:
         self._validate = validate
-        self._refusal: LoginRefused | None = None
+        self._refusal: SaslAuthenticationError | None = None
 
     def evaluate(self, message: bytes, wall_ms: int) -> bytes | Authenticated:
         """Validate the client's token, and return its principal or an error challenge."""
@@ -52,20 +52,20 @@ class OAuthBearerServer:
         initial = _INITIAL_RESPONSE.fullmatch(message)
         bearer = initial and _BEARER.search(initial["pairs"])
         if initial is None or bearer is None:
-            raise LoginRefused("a malformed message")
+            raise SaslAuthenticationError("a malformed message")
         try:
             found = self._validate(bearer[1].decode(), wall_ms)
         except InvalidToken as error:
             status = {"status": "invalid_token"}
             if error.scope is not None:
                 status = {"status": "insufficient_scope", "scope": error.scope}
-            told = json.dumps(status, separators=(", ", ":"))
-            self._refusal = LoginRefused(f"an invalid token: {error}", told)
-            return told.encode()
+            client_message = json.dumps(status, separators=(", ", ":"))
+            self._refusal = SaslAuthenticationError(f"an invalid token: {error}", client_message)
+            return client_message.encode()
         acts_as = unescape_name((initial["acts_as"] or b"").decode(errors="replace"))
         name = found.principal.name
         if acts_as not in ("", name):
-            raise LoginRefused(
+            raise SaslAuthenticationError(
                 f"an authorization id that differs from the user {name!r}",
                 f"Authentication failed: Client requested an authorization id ({acts_as[:255]}) "
                 f"that is different from the token's principal name ({name[:255]})",
@@ -73,7 +73,7 @@ class OAuthBearerServer:
         return found
 
 
-def bearer_of(
+def authenticate_claims(
     claims: Mapping[str, Any], name_claim: str, wall_ms: int, skew_ms: int
 ) -> Authenticated:
     """Validate a token's claims, and return its principal and expiry time.

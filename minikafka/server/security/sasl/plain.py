@@ -8,12 +8,12 @@ from typing import Final
 from minikafka.protocol.principal import KafkaPrincipal
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
-    LoginRefused,
-    require_own_identity,
+    SaslAuthenticationError,
+    require_matching_authorization_id,
 )
 
 _INVALID: Final = "Authentication failed: Invalid username or password"
-_NOBODYS: Final = bytes(hashlib.sha256().digest_size)
+_UNKNOWN_USER_DIGEST: Final = bytes(hashlib.sha256().digest_size)
 
 
 class PlainServer:
@@ -27,20 +27,24 @@ class PlainServer:
         self._digests = {user: _digest(password.encode()) for user, password in passwords.items()}
 
     def evaluate(self, message: bytes, wall_ms: int) -> Authenticated:
-        """Verify the user name and password, and return the principal or raise `LoginRefused`."""
+        """Verify the user name and password, and return the authenticated principal."""
         parts = message.split(b"\0", 3)
         if len(parts) != 3:
             text = f"Invalid SASL/PLAIN response: expected 3 tokens, got {len(parts)}"
-            raise LoginRefused("a malformed message", text)
+            raise SaslAuthenticationError("a malformed message", text)
         authorization_id, user = (part.decode(errors="replace") for part in parts[:2])
         for what, given in (("username", user), ("password", parts[2])):
             if not given:
-                raise LoginRefused(f"no {what}", f"Authentication failed: {what} not specified")
-        if not hmac.compare_digest(_digest(parts[2]), self._digests.get(user, _NOBODYS)):
+                raise SaslAuthenticationError(
+                    f"no {what}", f"Authentication failed: {what} not specified"
+                )
+        if not hmac.compare_digest(
+            _digest(parts[2]), self._digests.get(user, _UNKNOWN_USER_DIGEST)
+        ):
             is_known = user in self._digests
             reason = f"a wrong password for {user!r}" if is_known else "an unknown user"
-            raise LoginRefused(reason, _INVALID)
-        require_own_identity(authorization_id, user)
+            raise SaslAuthenticationError(reason, _INVALID)
+        require_matching_authorization_id(authorization_id, user)
         return Authenticated(KafkaPrincipal("User", user))
 
 

@@ -21,15 +21,15 @@ if TYPE_CHECKING:
 
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
-_MAY_PASS: Final = (408, 429)
+_RETRIABLE_STATUSES: Final = (408, 429)
 """The HTTP statuses below 500 that are worth retrying."""
 
 
 class Endpoint:
     """An HTTP or file URL of an OAuth provider.
 
-    `path` is set only for file URLs. `shown` is the URL without credentials and query, for use in
-    messages.
+    `path` is set only for file URLs. `display_url` is the URL without credentials and query, for
+    use in messages.
     """
 
     def __init__(self, config: MechanismConfig, key: str) -> None:
@@ -46,37 +46,40 @@ class Endpoint:
             raise config.error(f"{key} must be set to a URL with http:, https: or file:")
         self.path = Path(unquote(parts.path)) if parts.scheme == "file" else None
         self._tls = _tls_context(config) if parts.scheme == "https" else None
-        self.shown = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
+        self.display_url = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
 
-    async def ask(
+    async def fetch(
         self,
         headers: Mapping[str, str],
         body: bytes | None = None,
         *,
         backoff_s: float = 0,
-        patience_s: float = 0,
+        retry_for_s: float = 0,
     ) -> bytes:
         """Return the content of the file or of the HTTP response. Raises `OSError` on failure.
 
-        Failed requests are retried for `patience_s`, with an exponential backoff that starts at
+        Failed requests are retried for `retry_for_s`, with an exponential backoff that starts at
         `backoff_s`.
         """
         if self.path is not None:
             return self.path.read_bytes()
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + patience_s
+        deadline = loop.time() + retry_for_s
         request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body, self._tls)
         while True:
             try:
                 status, content = await send(request)
             except OSError as error:
-                failure, may_pass = error, True
+                failure, is_retriable = error, True
             else:
                 if status == 200:
                     return content
-                failure, may_pass = OSError(f"HTTP {status}"), status >= 500 or status in _MAY_PASS
+                failure, is_retriable = (
+                    OSError(f"HTTP {status}"),
+                    status >= 500 or status in _RETRIABLE_STATUSES,
+                )
             pause_s = min(backoff_s, deadline - loop.time())
-            if pause_s <= 0 or not may_pass:
+            if pause_s <= 0 or not is_retriable:
                 raise failure
             await asyncio.sleep(pause_s)
             backoff_s *= 2

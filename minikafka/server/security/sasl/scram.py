@@ -18,8 +18,8 @@ from minikafka.server.metadata.delegation_tokens import is_expired, token_hmac
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.security.sasl.mechanism import (
     Authenticated,
-    LoginRefused,
-    require_own_identity,
+    SaslAuthenticationError,
+    require_matching_authorization_id,
     unescape_name,
 )
 
@@ -61,10 +61,13 @@ class ScramCredentials:
         self._token_keys: dict[tuple[str, ScramMechanism], tuple[bytes, int, bytes, bytes]] = {}
 
     def of_user(self, name: str, mechanism: ScramMechanism) -> Credential:
-        """Return a user's credential. Raises `LoginRefused` if there is none for the mechanism."""
+        """Return a user's credential.
+
+        Raises `SaslAuthenticationError` if there is none for the mechanism.
+        """
         record = self.image.scram_credentials.get((name, mechanism.number))
         if record is None:
-            raise LoginRefused("a user without a password for this mechanism")
+            raise SaslAuthenticationError("a user without a password for this mechanism")
         return Credential(
             KafkaPrincipal("User", name),
             bytes(record.salt),
@@ -74,13 +77,16 @@ class ScramCredentials:
         )
 
     def of_token(self, token_id: str, mechanism: ScramMechanism, wall_ms: int) -> Credential:
-        """Return a delegation token's credential. Raises `LoginRefused` if unknown or expired."""
+        """Return a delegation token's credential.
+
+        Raises `SaslAuthenticationError` if unknown or expired.
+        """
         tokens = self.image.delegation_tokens
         token = tokens.get(token_id)
         if token is None or not self._token_secret:
-            raise LoginRefused("an unknown delegation token")
+            raise SaslAuthenticationError("an unknown delegation token")
         if is_expired(token, wall_ms):
-            raise LoginRefused(f"the expired delegation token {token_id}")
+            raise SaslAuthenticationError(f"the expired delegation token {token_id}")
         if (token_id, mechanism) not in self._token_keys:
             self._token_keys = {k: keys for k, keys in self._token_keys.items() if k[0] in tokens}
             password = b64encode(token_hmac(self._token_secret, token_id))
@@ -120,7 +126,7 @@ class ScramServer:
         self._name = unescape_name(first["name"])
         self._is_token = "tokenauth=true" in first["extensions"].lower().split(",")
         credential = self._credential(wall_ms)
-        require_own_identity(unescape_name(first["acts_as"] or ""), self._name)
+        require_matching_authorization_id(unescape_name(first["acts_as"] or ""), self._name)
         self._nonce = first["nonce"] + self._nonce
         salt = b64encode(credential.salt).decode()
         challenge = f"r={self._nonce},s={salt},i={credential.iterations}"
@@ -130,7 +136,7 @@ class ScramServer:
     def _verify(self, final: re.Match[str], wall_ms: int) -> Authenticated:
         # Older versions of librdkafka prepend the client nonce a second time.
         if not final["nonce"].endswith(self._nonce):
-            raise LoginRefused("the nonce of another exchange")
+            raise SaslAuthenticationError("the nonce of another exchange")
         # Look up the credential again, so that a password changed during the exchange is rejected.
         mechanism, credential = self._mechanism, self._credential(wall_ms)
         transcript = f"{self._transcript},{final['signed']}".encode()
@@ -138,9 +144,9 @@ class ScramServer:
             proof = b64decode(final["proof"], validate=True)
             client_key = mechanism.masked(proof, credential.stored_key, transcript)
         except ValueError:
-            raise LoginRefused("a malformed proof") from None
+            raise SaslAuthenticationError("a malformed proof") from None
         if not hmac.compare_digest(mechanism.stored_key(client_key), credential.stored_key):
-            raise LoginRefused(f"a wrong password for {self._name!r}")
+            raise SaslAuthenticationError(f"a wrong password for {self._name!r}")
         reply = b"v=" + b64encode(mechanism.signature(credential.server_key, transcript))
         return Authenticated(credential.principal, reply, credential.expires_wall_ms)
 
@@ -153,8 +159,8 @@ class ScramServer:
 def _parse(form: re.Pattern[str], message: bytes) -> re.Match[str]:
     """Match a SCRAM message against `form`. As in Kafka, non-ASCII names are rejected."""
     if len(message) > _MESSAGE_MAX_BYTES or not message.isascii():
-        raise LoginRefused("a message that is too long, or not ASCII")
+        raise SaslAuthenticationError("a message that is too long, or not ASCII")
     found = form.fullmatch(message.decode())
     if found is None:
-        raise LoginRefused("a malformed message")
+        raise SaslAuthenticationError("a malformed message")
     return found

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 import jwt
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
-from minikafka.server.security.sasl.oauthbearer import InvalidToken, bearer_of
+from minikafka.server.security.sasl.oauthbearer import InvalidToken, authenticate_claims
 from minikafka.server.security.sasl.unsecured_tokens import read_token
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ class JwtValidator(NamedTuple):
                 # A token without a key id may match another key.
                 with suppress(jwt.InvalidSignatureError):
                     claims = self._verified_claims(token, key)
-                    return bearer_of(claims, self.name_claim, wall_ms, self.skew_ms)
+                    return authenticate_claims(claims, self.name_claim, wall_ms, self.skew_ms)
         raise InvalidToken("the token's signature does not match the provider's keys")
 
     def _verified_claims(self, token: str, key: VerificationKey) -> dict[str, Any]:

@@ -53,7 +53,7 @@ class TokenRetriever:
             await asyncio.wait([self._retrieval], timeout=1 if self._is_valid() else None)
         if not self._is_valid():
             raise AuthenticationFailed(
-                f"failed to get a token from {self._endpoint.shown}: {self._failure}"
+                f"failed to get a token from {self._endpoint.display_url}: {self._failure}"
             )
         return self._token
 
@@ -62,7 +62,7 @@ class TokenRetriever:
 
     async def _retrieve(self) -> None:
         try:
-            content = await self._endpoint.ask(*self._request)
+            content = await self._endpoint.fetch(*self._request)
             token = content.decode() if self._endpoint.path else json.loads(content)["access_token"]
             expires_ms = time_claim_ms(read_token(token.strip())[1], "exp") or 0
             self._token, self._expires_ms = token.strip(), expires_ms

@@ -10,7 +10,11 @@ import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING, Any
 
-from minikafka.server.security.sasl.oauthbearer import InvalidToken, bearer_of, time_claim_ms
+from minikafka.server.security.sasl.oauthbearer import (
+    InvalidToken,
+    authenticate_claims,
+    time_claim_ms,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -36,7 +40,7 @@ class UnsecuredValidator:
             raise InvalidToken(
                 "the token is signed, but this listener has no validator for signed tokens"
             )
-        found = bearer_of(claims, self._name_claim, wall_ms, self._skew_ms)
+        found = authenticate_claims(claims, self._name_claim, wall_ms, self._skew_ms)
         if (time_claim_ms(claims, "iat") or 0) > wall_ms + self._skew_ms:
             raise InvalidToken("the token was issued in the future")
         claimed = claims.get(self._scope_claim)

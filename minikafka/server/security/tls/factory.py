@@ -42,7 +42,7 @@ class SslFactory:
                 if not self.contexts.stores.keys:
                     raise SecurityConfigError("an inter-broker listener needs a key store")
                 self.contexts.require_handshake_with(self.contexts)
-        self._remark()
+        self._log_warnings()
 
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str]) -> None:
         """Raise `SecurityConfigError` if a settings change must be rejected. Nothing is modified.
@@ -104,11 +104,11 @@ class SslFactory:
         if renewed is not self.contexts:
             self.contexts = renewed
             logger.info("reloaded the TLS stores and settings of listener %s", self._listener)
-            self._remark()
+            self._log_warnings()
 
-    def _remark(self) -> None:
-        for remark in self.contexts.suites.remarks:
-            logger.warning("the listener %s: %s", self._listener, remark)
+    def _log_warnings(self) -> None:
+        for warning in self.contexts.suites.warnings:
+            logger.warning("the listener %s: %s", self._listener, warning)
 
     @contextmanager
     def _naming_the_listener(self) -> Iterator[None]:

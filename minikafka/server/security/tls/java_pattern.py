@@ -119,8 +119,8 @@ class _Translator:
             if self.take("&&"):
                 unions.append([])
             unions[-1].append(self._member())
-        looks = "".join(f"(?={'|'.join(members)})" for members in unions)
-        return rf"(?:(?!{looks})[\s\S])" if is_negated else rf"(?:{looks}[\s\S])"
+        lookaheads = "".join(f"(?={'|'.join(members)})" for members in unions)
+        return rf"(?:(?!{lookaheads})[\s\S])" if is_negated else rf"(?:{lookaheads}[\s\S])"
 
     def _member(self) -> str:
         if self.take("["):

@@ -39,7 +39,7 @@ _OF_TLS_12: Final = _FORWARD_SECRET | {
     "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
     "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
 }
-_JAVAS_FORM: Final = re.compile(r"(TLS|SSL)_\w+_WITH_\w+|TLS_EMPTY_RENEGOTIATION_INFO_SCSV")
+_JAVA_SUITE_NAME: Final = re.compile(r"(TLS|SSL)_\w+_WITH_\w+|TLS_EMPTY_RENEGOTIATION_INFO_SCSV")
 #: This level allows keys of 1024 bits and more, as Java does.
 _SECURITY_LEVEL: Final = "@SECLEVEL=1"
 
@@ -47,12 +47,12 @@ _SECURITY_LEVEL: Final = "@SECLEVEL=1"
 class Suites(NamedTuple):
     """The TLS versions and cipher suites to offer.
 
-    `remarks` holds warnings about any differences from the configured lists.
+    `warnings` holds warnings about any differences from the configured lists.
     """
 
     versions: tuple[ssl.TLSVersion, ...]
     of_tls_12: tuple[str, ...]
-    remarks: tuple[str, ...]
+    warnings: tuple[str, ...]
 
     def restrict(self, context: ssl.SSLContext) -> None:
         """Restrict `context` to these TLS versions and cipher suites."""
@@ -70,7 +70,7 @@ def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
         if name not in _VERSIONS and name not in _DISABLED_VERSIONS:
             raise SecurityConfigError(f"ssl.enabled.protocols: {name} is not TLSv1.2 or TLSv1.3")
     for name in suites:
-        if name not in _OF_TLS_13 and not _JAVAS_FORM.fullmatch(name):
+        if name not in _OF_TLS_13 and not _JAVA_SUITE_NAME.fullmatch(name):
             raise SecurityConfigError(f"ssl.cipher.suites: {name} is not a Java cipher suite name")
     named = suites or (*_OF_TLS_13, *_FORWARD_SECRET)
     of_tls_12 = tuple(_OF_TLS_12[name] for name in named if name in _OF_TLS_12)
@@ -82,12 +82,12 @@ def choose_suites(protocols: Sequence[str], suites: Sequence[str]) -> Suites:
             "ssl.enabled.protocols and ssl.cipher.suites do not enable any TLSv1.2 or TLSv1.3 "
             "cipher suite"
         )
-    remarks = []
+    warnings = []
     if lacking := [name for name in named if name not in _OF_TLS_12 and name not in _OF_TLS_13]:
-        remarks.append(f"ssl.cipher.suites: ignoring unsupported suites: {', '.join(lacking)}")
+        warnings.append(f"ssl.cipher.suites: ignoring unsupported suites: {', '.join(lacking)}")
     if ssl.TLSVersion.TLSv1_3 in versions and of_tls_13 != _OF_TLS_13:
-        remarks.append(
+        warnings.append(
             "ssl.cipher.suites: Python cannot restrict TLSv1.3 cipher suites, so these are also "
             "enabled: " + ", ".join(sorted(_OF_TLS_13 - of_tls_13))
         )
-    return Suites(versions, of_tls_12, tuple(remarks))
+    return Suites(versions, of_tls_12, tuple(warnings))
