@@ -1,4 +1,4 @@
-"""Plants bugs in the host of the quorum and expects the storms over whole hosts to find each."""
+"""Injects bugs into the Raft runtime and checks that the randomized fault tests detect each."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from minikafka.server.raft_runtime.replay import MetadataReplay
 SEEDS = 16
 
 
-async def report_what_is_not_on_disk(self: RaftLog) -> int:
+async def report_unflushed_offset_as_flushed(self: RaftLog) -> int:
     return self.log.log_end_offset
 
 
 truncate_log = PartitionLog.truncate_to
 
 
-def call_what_was_cut_durable(self: PartitionLog, offset: int) -> None:
-    """A flush that ran over the cut counts."""
+def ignore_truncation_during_flush(self: PartitionLog, offset: int) -> None:
+    """Truncate the log, but wrongly keep trusting a flush that overlapped the truncation."""
     truncations, recovery_point = self.segments.truncation_count, self.recovery_point
     truncate_log(self, offset)
     self.segments.truncation_count, self.recovery_point = truncations, recovery_point
@@ -35,7 +35,7 @@ def keep_pending(self: MetadataReplay, end_offset: int) -> None:
     return None
 
 
-def keep_what_was_decided(self: MetadataReplay) -> None:
+def keep_uncommitted_decisions(self: MetadataReplay) -> None:
     self._is_leading = False
 
 
@@ -44,10 +44,10 @@ def forget_votes(self: RaftLog, state: ElectionState, version: int, voters: Vote
 
 
 MUTANTS: list[tuple[type, str, Any]] = [
-    (RaftLog, "flush", report_what_is_not_on_disk),
-    (PartitionLog, "truncate_to", call_what_was_cut_durable),
+    (RaftLog, "flush", report_unflushed_offset_as_flushed),
+    (PartitionLog, "truncate_to", ignore_truncation_during_flush),
     (MetadataReplay, "truncate", keep_pending),
-    (MetadataReplay, "deposed", keep_what_was_decided),
+    (MetadataReplay, "deposed", keep_uncommitted_decisions),
     (RaftLog, "write_election_state", forget_votes),
 ]
 
@@ -62,12 +62,12 @@ def survives() -> bool:
 
 
 def name_of(value: object) -> str:
-    """Of a class, a method or a mutant; nothing that is another in every process."""
+    """Return a test id for a class, method name or mutant that is the same in every process."""
     return value if isinstance(value, str) else getattr(value, "__name__", type(value).__name__)
 
 
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS, ids=name_of)
-def test_a_planted_bug_is_found(
+def test_injected_bug_is_detected(
     owner: type, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(owner, name, mutant)

@@ -1,4 +1,4 @@
-"""Plants bugs in the raft machine and expects the storms of `test_raft_cluster` to find each."""
+"""Injects bugs into the Raft state machine and checks that `test_raft_cluster` detects each."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from minikafka.server.raft_core.voters import VoterSet, VoterSetHistory
 
 SEEDS = 10
 FIRST_SEEDS = {"_is_log_up_to_date": 7, "_grant_vote": 2, "truncate": 9}
-"""By the replaced method: the seed that is tried first, because it found the bug last time."""
+"""The seed to try first for each replaced method, because it detected the bug last time."""
 
 
 def vote_without_looking_at_the_log(self: VoteHandler, asked: Any) -> bool:
@@ -47,7 +47,7 @@ def acknowledge_before_the_fsync(self: Follower) -> int:
         quorum.flushed_offset = flushed
 
 
-def never_cut(self: Follower, epoch: int, end_offset: int) -> None:
+def never_truncate(self: Follower, epoch: int, end_offset: int) -> None:
     return None
 
 
@@ -59,17 +59,17 @@ def half_is_a_majority(self: VoterSet) -> int:
     return max(1, len(self) // 2)
 
 
-def change_whatever_is_under_way(*asked: Any) -> tuple[ErrorCode, str]:
+def allow_concurrent_changes(*asked: Any) -> tuple[ErrorCode, str]:
     return ErrorCode.NONE, ""
 
 
 refusal = VoterChanges._refusal
 
 
-def change_before_an_entry_of_its_own(
+def change_before_epoch_is_committed(
     self: VoterChanges, state: LeaderState, what: str
 ) -> tuple[ErrorCode, str]:
-    """A new leader changes what a former one may have left behind."""
+    """Let a new leader change the voters before it has committed a record of its epoch."""
     if self._pending is None and state.high_watermark == UNKNOWN_OFFSET:
         return ErrorCode.NONE, ""
     return refusal(self, state, what)
@@ -78,30 +78,30 @@ def change_before_an_entry_of_its_own(
 def change_before_the_last_is_committed(
     self: VoterChanges, state: LeaderState, what: str
 ) -> tuple[ErrorCode, str]:
-    """Who does not wait for the answer may ask for the next."""
+    """Accept the next voter change before the previous change is committed."""
     if self._pending is None and state.high_watermark != UNKNOWN_OFFSET:
         return ErrorCode.NONE, ""
     return refusal(self, state, what)
 
 
-def keep_voters_that_were_cut(self: VoterSetHistory, end_offset: int) -> None:
+def keep_truncated_voters(self: VoterSetHistory, end_offset: int) -> None:
     return None
 
 
 def see_no_change(batch: memoryview) -> list[Any]:
-    """Who follows goes on with the voters that it knows."""
+    """Make followers ignore changes to the voter set."""
     return []
 
 
 handle_high_watermark = VoterChanges.handle_high_watermark
 
 
-def lead_on_without_a_vote(self: VoterChanges, high_watermark: int) -> bool:
+def keep_leading_after_removal(self: VoterChanges, high_watermark: int) -> bool:
     handle_high_watermark(self, high_watermark)
     return False
 
 
-def never_needed_again(self: QuorumState) -> bool:
+def never_stand_after_uncommitted_removal(self: QuorumState) -> bool:
     return self.is_voter
 
 
@@ -109,7 +109,7 @@ MUTANTS: list[tuple[type, str, Any]] = [
     (VoteHandler, "_is_log_up_to_date", vote_without_looking_at_the_log),
     (VoteHandler, "_grant_vote", vote_twice),
     (Follower, "next_request_ms", acknowledge_before_the_fsync),
-    (Follower, "_truncate_to_divergence", never_cut),
+    (Follower, "_truncate_to_divergence", never_truncate),
     (Leader, "_diverging_epoch", never_diverge),
     (VoterSet, "majority", property(half_is_a_majority)),
 ]
@@ -125,23 +125,23 @@ def survives(run: Callable[[int], RaftCluster], first: int = 0) -> bool:
 
 
 MUTANTS_OF_VOTER_CHANGES: list[tuple[object, str, Any]] = [
-    (VoterChanges, "_refusal", change_whatever_is_under_way),
-    (VoterChanges, "_refusal", change_before_an_entry_of_its_own),
+    (VoterChanges, "_refusal", allow_concurrent_changes),
+    (VoterChanges, "_refusal", change_before_epoch_is_committed),
     (VoterChanges, "_refusal", change_before_the_last_is_committed),
-    (VoterChanges, "handle_high_watermark", lead_on_without_a_vote),
-    (VoterSetHistory, "truncate", keep_voters_that_were_cut),
+    (VoterChanges, "handle_high_watermark", keep_leading_after_removal),
+    (VoterSetHistory, "truncate", keep_truncated_voters),
     (follower, "voter_set_changes", see_no_change),
-    (QuorumState, "can_become_candidate", property(never_needed_again)),
+    (QuorumState, "can_become_candidate", property(never_stand_after_uncommitted_removal)),
 ]
 
 
 def name_of(value: object) -> str:
-    """Of a class, a method or a mutant; nothing that is another in every process."""
+    """Return a test id for a class, method name or mutant that is the same in every process."""
     return value if isinstance(value, str) else getattr(value, "__name__", type(value).__name__)
 
 
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS, ids=name_of)
-def test_a_planted_bug_is_found(
+def test_injected_bug_is_detected(
     owner: type, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(owner, name, mutant)
@@ -149,12 +149,12 @@ def test_a_planted_bug_is_found(
 
 
 @pytest.mark.parametrize(("owner", "name", "mutant"), MUTANTS_OF_VOTER_CHANGES, ids=name_of)
-def test_a_bug_in_changing_voters_is_found(
+def test_injected_voter_change_bug_is_detected(
     owner: object, name: str, mutant: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(owner, name, mutant)
     assert not survives(storm_with_changes, FIRST_SEEDS.get(name, 0))
 
 
-def test_without_a_bug_nothing_is_found() -> None:
+def test_unmodified_code_passes() -> None:
     assert survives(storm)

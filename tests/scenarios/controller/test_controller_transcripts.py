@@ -1,19 +1,19 @@
-"""Plays the transcripts beside it: what the controller decides while brokers come and go.
+"""Runs the transcripts in this directory, which show the controller's reactions to failures.
 
-    > cluster N [elr=off] [unclean=on] [min=M]   N brokers that are up; min.insync.replicas
-    > topic NAME IDS        one partition on these brokers
-    > produce NAME N        N records with acks=all
-    > kill ID, > power ID   the process dies; with the power goes what was not flushed
-    > refused ID            its listener has refused connections
-    > start ID              a new process registers, applies the metadata and is unfenced
-    > stop ID               a step of its controlled shutdown
-    > wait MS               time passes; who runs sends heartbeats and knows all
-    > report NAME IDS       the leader says that these are in sync
-    > sync NAME             all that run have fetched up to the end, and the leader says so
-    > reassign NAME IDS     to other brokers (`cancel`: back)
-    > elect KIND NAME       preferred or unclean
+    > cluster N [elr=off] [unclean=on] [min=M]   start N brokers, with min.insync.replicas=M
+    > topic NAME IDS        create a topic with one partition on these brokers
+    > produce NAME N        produce N records with acks=all
+    > kill ID, > power ID   kill a broker; a power failure also loses its unflushed data
+    > refused ID            report that the broker's listener refuses connections
+    > start ID              start a new process, which registers and is unfenced
+    > stop ID               run one step of the broker's controlled shutdown
+    > wait MS               advance time while running brokers send heartbeats
+    > report NAME IDS       let the leader propose this ISR
+    > sync NAME             let all running replicas catch up and join the ISR
+    > reassign NAME IDS     start a reassignment to these brokers, or `cancel` it
+    > elect KIND NAME       request a preferred or unclean election
 
-What changed follows each command: brokers, partitions, and what an administrator was told.
+Each command is followed by its response and by the changes to brokers and partitions.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 
 
 class Stage:
-    """The cluster of one transcript, and what was last told of it."""
+    """Runs one transcript's commands against a cluster and reports what each command changes."""
 
     world: ControllerWorld
 

@@ -1,19 +1,19 @@
-"""Plays the transcripts beside it: a quorum of several voters, told by what its nodes become.
+"""Runs the transcripts in this directory, which show the state changes in a Raft quorum.
 
-    > nodes N [seed=S]      nodes 0 … N-1 with empty disks, all of them voters for ever
-    > nodes N voters=V      the first V of them are voters, by record
-    > add ID, > remove ID   an administrator wants another voter, or one less
-    > start IDS             these processes start (all: `start`)
-    > run MS                time passes
-    > append N              the leader's controller hands it N batches of one record
-    > kill ID               the process dies; `leader` stands for whoever leads
-    > power ID              it loses its power, and what was not on disk
-    > cut IDS               these nodes cannot be reached, nor reach others
-    > heal                  they can again
-    > resign                the leader is about to stop
+    > nodes N [seed=S]      create static voters 0 … N-1 with empty disks
+    > nodes N voters=V      create N nodes, of which the first V are dynamic voters
+    > add ID, > remove ID   ask the leader to add or remove a voter
+    > start IDS             start these nodes, or all nodes if no ids are given
+    > run MS                advance time
+    > append N              append N batches of one record on the leader
+    > kill ID               kill a node; the id `leader` means the current leader
+    > power ID              cut a node's power, which loses its unflushed data
+    > cut IDS               disconnect these nodes from the network
+    > heal                  reconnect all nodes
+    > resign                make the leader resign
 
-What happened follows each command with the time at which it did; a word in brackets ends it: who
-leads and how far each log goes.
+Each command is followed by the resulting events and their times. A final line in brackets shows the
+leader and each node's log end offset.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 
 
 class Stage:
-    """The cluster of one transcript."""
+    """Runs one transcript's commands against a simulated quorum."""
 
     cluster: RaftCluster
 

@@ -1,13 +1,15 @@
-"""Plays the transcripts beside it: lines with `>` are what happens, the rest what must follow.
+"""Runs the single-node Raft transcripts in this directory.
 
-    > node 1 voters=1 [kraft=1]   a node with an empty disk
-    > start                       its log and quorum-state have been read
-    > append N                    the controller hands it a batch of N records
-    > flushed END [epoch=E]       an fsync has covered the log up to END
-    > crash [keep=END] [forget]   the process dies; the log survives up to END (all), and the
-                                  quorum-state unless forgotten; then the node is there again
+Lines that start with `>` are commands, and the other lines are the expected output.
 
-Effects are printed in the order in which a host carries them out, the state of the node last.
+    > node 1 voters=1 [kraft=1]   create a node with an empty disk
+    > start                       start the node
+    > append N                    append a batch of N records
+    > flushed END [epoch=E]       report that an fsync has covered the log up to END
+    > crash [keep=END] [forget]   kill and recreate the node; `keep` truncates the log, and
+                                  `forget` deletes the quorum-state file
+
+The output lists the effects in execution order, followed by the node's state.
 """
 
 from __future__ import annotations
@@ -29,10 +31,10 @@ TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 
 
 class Stage:
-    """One node, its disk (what was written, with epochs) and the lines it makes."""
+    """Runs one transcript's commands against a single node with an in-memory log."""
 
     def __init__(self) -> None:
-        self.epochs: list[int] = []  # of each record in the log
+        self.epochs: list[int] = []  # The epoch of each record in the log.
         self.quorum_state = ElectionState()
         self.lines: list[str] = []
         self.node: RaftNode

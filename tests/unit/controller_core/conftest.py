@@ -1,4 +1,4 @@
-"""A controller on its own: decisions are replayed at once, as its host does when it appends."""
+"""Fixtures for a standalone controller whose decisions are replayed immediately."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 
 
 class ControllerBench:
-    """Drives one controller; `log` is every record in order, `now_ms` the loop's time."""
+    """Drives one controller. `log` holds all records, and `now_ms` is the simulated loop time."""
 
     def __init__(self, **settings: str) -> None:
         random = Random(7)
@@ -47,14 +47,14 @@ class ControllerBench:
         return self.controller.image
 
     def decide(self, request: Message, version: int | None = None) -> Decision[Any]:
-        """Of the request in this version, or the newest; nothing is appended yet."""
+        """Decide `request` in `version`, by default the newest, without appending the records."""
         context = ControllerRequestContext(
             request.versions[1] if version is None else version, self.now_ms
         )
         return self.controller.decide(request, context)
 
     def take(self, decision: Decision[ResponseT]) -> ResponseT:
-        """Append and replay the records of a decision; its response."""
+        """Append and replay a decision's records, and return its response."""
         if decision.records:
             self.log += decision.records
             last = self.controller.image.offset + len(decision.records)
@@ -75,7 +75,7 @@ class ControllerBench:
         incarnation: int | None = None,
         **fields: Any,
     ) -> int:
-        """Register a process of a broker, fenced for now; its broker epoch."""
+        """Register a broker process, which starts fenced, and return its broker epoch."""
         request = self.registration(broker_id, rack, previous_epoch, incarnation)
         for name, value in fields.items():
             setattr(request, name, value)
@@ -115,7 +115,7 @@ class ControllerBench:
         return self.take(self.decide(request))
 
     def periodic(self, *, has_other_nodes: bool = False) -> list[Any]:
-        """Everything that is due by now; its records."""
+        """Run all periodic tasks that are due, and return their records."""
         before = len(self.log)
         while self.take(
             self.controller.run_periodic_tasks(self.now_ms, has_other_nodes=has_other_nodes)
@@ -140,7 +140,7 @@ def make_bench() -> Callable[..., ControllerBench]:
 
 @pytest.fixture
 def bench() -> ControllerBench:
-    """A cluster of one broker that is up."""
+    """Return an active controller with one unfenced broker."""
     made = ControllerBench()
     made.activate()
     made.up(1)

@@ -1,4 +1,4 @@
-"""AlterPartition: what a leader may report, what it is refused for, what completes with it."""
+"""Tests AlterPartition: valid and invalid ISR changes, and the completion of reassignments."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ def create(bench: Any, *replicas: int, name: str = "orders") -> None:
         assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))],
     )
     (result,) = bench.take(bench.decide(CreateTopicsRequest(topics=[topic]))).topics
-    assert result.error_code == 0, result.error_message
+    assert result.error_code == ErrorCode.NONE, result.error_message
 
 
 @pytest.fixture
 def bench(make_bench: Any) -> Any:
-    """Four brokers; a topic on three of them, of which two must be in sync."""
+    """Return four brokers and a topic with three replicas and min.insync.replicas=2."""
     made = make_bench(min_insync_replicas="2")
     made.activate()
     made.up(1, 2, 3, 4)
@@ -47,7 +47,7 @@ def bench(make_bench: Any) -> Any:
 
 
 def report(bench: Any, isr: list[int], *, version: int = 3, **fields: Any) -> Any:
-    """What the leader reports of itself, but for `fields`; the partition's answer."""
+    """Propose `isr` as the leader, with `fields` overridden, and return the partition's result."""
     partition = bench.partition("orders")
     brokers = bench.image.brokers
     asked = AlterPartitionRequestPartitionData(
@@ -85,13 +85,13 @@ def reassign(bench: Any, *replicas: int) -> None:
     partition = ReassignablePartition(partition_index=0, replicas=list(replicas))
     topic = ReassignableTopic(name="orders", partitions=[partition])
     response = bench.take(bench.decide(AlterPartitionReassignmentsRequest(topics=[topic]), 1))
-    assert response.responses[0].partitions[0].error_code == 0
+    assert response.responses[0].partitions[0].error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("version", [2, 3])
-def test_an_isr_shrinks_and_grows_in_one_leader_epoch(bench: Any, version: int) -> None:
+def test_isr_shrinks_and_expands_without_a_new_leader_epoch(bench: Any, version: int) -> None:
     shrunk = report(bench, [1, 3], version=version)
-    assert (shrunk.error_code, shrunk.isr, shrunk.leader_id) == (0, [1, 3], 1)
+    assert (shrunk.error_code, shrunk.isr, shrunk.leader_id) == (ErrorCode.NONE, [1, 3], 1)
     assert (shrunk.leader_epoch, shrunk.partition_epoch) == (0, 1)
     assert bench.partition("orders").elr == []
     grown = report(bench, [1, 3, 2], version=version)
@@ -99,7 +99,7 @@ def test_an_isr_shrinks_and_grows_in_one_leader_epoch(bench: Any, version: int) 
     assert bench.partition("orders").isr == [1, 3, 2]
 
 
-def test_below_the_minimum_who_leaves_stays_eligible(bench: Any) -> None:
+def test_replica_that_leaves_below_min_isr_stays_eligible(bench: Any) -> None:
     report(bench, [1, 2])
     report(bench, [1])
     assert (bench.partition("orders").isr, bench.partition("orders").elr) == ([1], [2])
@@ -107,11 +107,11 @@ def test_below_the_minimum_who_leaves_stays_eligible(bench: Any) -> None:
     assert bench.partition("orders").elr == []
 
 
-def test_the_isr_as_it_is_changes_nothing(bench: Any) -> None:
-    assert refusal(bench, [1, 2, 3]) == 0
+def test_unchanged_isr_writes_no_record(bench: Any) -> None:
+    assert refusal(bench, [1, 2, 3]) == ErrorCode.NONE
 
 
-def test_a_leader_with_another_epoch_is_refused(bench: Any) -> None:
+def test_wrong_epoch_or_sender_is_rejected(bench: Any) -> None:
     bench.heartbeat(1, want_fence=True)
     assert bench.partition("orders").leader_epoch == 1
     assert refusal(bench, [2], leader_epoch=0) == ErrorCode.FENCED_LEADER_EPOCH
@@ -119,23 +119,23 @@ def test_a_leader_with_another_epoch_is_refused(bench: Any) -> None:
     assert refusal(bench, [2], partition_epoch=0) == ErrorCode.INVALID_UPDATE_VERSION
     assert refusal(bench, [2], partition_epoch=9) == ErrorCode.NOT_CONTROLLER
     assert refusal(bench, [2, 3], sender=3) == ErrorCode.INVALID_REQUEST
-    assert report(bench, [2]).error_code == 0
+    assert report(bench, [2]).error_code == ErrorCode.NONE
 
 
-def test_an_isr_that_cannot_be_is_refused(bench: Any) -> None:
+def test_invalid_isr_is_rejected(bench: Any) -> None:
     assert refusal(bench, [2, 3]) == ErrorCode.INVALID_REQUEST
     assert refusal(bench, [1, 2, 2]) == ErrorCode.INVALID_REQUEST
     assert refusal(bench, [1, 4]) == ErrorCode.INVALID_REQUEST
     assert refusal(bench, [], version=2) == ErrorCode.INVALID_REQUEST
 
 
-def test_what_does_not_exist(bench: Any) -> None:
+def test_unknown_topic_or_partition_is_rejected(bench: Any) -> None:
     unknown = bench.controller.state.new_uuid()
     assert refusal(bench, [1], topic_id=unknown) == ErrorCode.UNKNOWN_TOPIC_ID
     assert refusal(bench, [1], partition_index=1) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_replicas_that_may_not_be_in_sync(bench: Any) -> None:
+def test_ineligible_replicas_cannot_join_the_isr(bench: Any) -> None:
     report(bench, [1])
     stale = [BrokerState(broker_id=i, broker_epoch=e) for i, e in ((1, -1), (2, 3))]
     assert refusal(bench, [1, 2], new_isr_with_epochs=stale) == ErrorCode.INELIGIBLE_REPLICA
@@ -146,10 +146,10 @@ def test_replicas_that_may_not_be_in_sync(bench: Any) -> None:
     bench.heartbeat(3, want_fence=True)
     assert refusal(bench, [1, 3]) == ErrorCode.INELIGIBLE_REPLICA
     bench.heartbeat(3)
-    assert report(bench, [1, 3], version=2).error_code == 0
+    assert report(bench, [1, 3], version=2).error_code == ErrorCode.NONE
 
 
-def test_a_restarted_leader_is_told_so(bench: Any) -> None:
+def test_stale_broker_epoch_is_rejected(bench: Any) -> None:
     request = AlterPartitionRequest(
         broker_id=1,
         broker_epoch=bench.image.brokers[1].epoch - 1,
@@ -160,13 +160,13 @@ def test_a_restarted_leader_is_told_so(bench: Any) -> None:
     assert refused.value.code is ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_a_reassignment_is_complete_and_moves_the_leader(bench: Any) -> None:
-    """As in the exchange of a real cluster: done, and an error for the one who asked."""
+def test_completed_reassignment_moves_the_leader(bench: Any) -> None:
+    """As in Kafka, the reassignment completes and the old leader gets `NEW_LEADER_ELECTED`."""
     reassign(bench, 4, 2)
     begun = bench.partition("orders")
     assert (begun.replicas, begun.adding_replicas) == ([4, 2, 1, 3], [4])
     assert begun.removing_replicas == [1, 3]
-    assert report(bench, [1, 2, 3]).error_code == 0
+    assert report(bench, [1, 2, 3]).error_code == ErrorCode.NONE
     answer = report(bench, [1, 2, 3, 4])
     assert (answer.error_code, answer.leader_id, answer.isr) == (
         ErrorCode.NEW_LEADER_ELECTED,
@@ -179,24 +179,24 @@ def test_a_reassignment_is_complete_and_moves_the_leader(bench: Any) -> None:
     assert not done.is_reassigning
 
 
-def test_a_reassignment_that_keeps_the_leader_begins_an_epoch_for_who_is_dropped(
+def test_removing_a_replica_bumps_the_leader_epoch(
     bench: Any,
 ) -> None:
     reassign(bench, 1, 2, 4)
     assert bench.partition("orders").replicas == [1, 2, 4, 3]
     answer = report(bench, [1, 2, 4])
-    assert (answer.error_code, answer.isr, answer.leader_epoch) == (0, [1, 2, 4], 1)
+    assert (answer.error_code, answer.isr, answer.leader_epoch) == (ErrorCode.NONE, [1, 2, 4], 1)
     assert bench.partition("orders").replicas == [1, 2, 4]
 
 
-def test_more_replicas_need_no_new_epoch(bench: Any) -> None:
+def test_adding_a_replica_keeps_the_leader_epoch(bench: Any) -> None:
     reassign(bench, 1, 2, 3, 4)
     answer = report(bench, [1, 2, 3, 4])
-    assert (answer.error_code, answer.leader_epoch) == (0, 0)
+    assert (answer.error_code, answer.leader_epoch) == (ErrorCode.NONE, 0)
     assert not bench.partition("orders").is_reassigning
 
 
-def test_fewer_replicas_wait_for_all_that_remain(bench: Any) -> None:
+def test_shrinking_reassignment_waits_for_all_remaining_replicas(bench: Any) -> None:
     report(bench, [1, 3])
     reassign(bench, 1, 2)
     waiting = bench.partition("orders")
@@ -206,7 +206,7 @@ def test_fewer_replicas_wait_for_all_that_remain(bench: Any) -> None:
     assert (done.replicas, done.isr, done.removing_replicas) == ([1, 2], [1, 2], [])
 
 
-def test_who_is_dropped_is_not_eligible(bench: Any) -> None:
+def test_removed_replica_leaves_the_elr(bench: Any) -> None:
     report(bench, [1])
     assert bench.partition("orders").elr == [2, 3]
     reassign(bench, 4, 1)
@@ -214,7 +214,7 @@ def test_who_is_dropped_is_not_eligible(bench: Any) -> None:
     assert (bench.partition("orders").isr, bench.partition("orders").elr) == ([1, 4], [])
 
 
-def test_another_target_while_one_is_pursued(bench: Any) -> None:
+def test_new_target_replaces_a_reassignment_in_progress(bench: Any) -> None:
     reassign(bench, 4, 2)
     reassign(bench, 4, 3)
     changed = bench.partition("orders")
@@ -225,14 +225,14 @@ def test_another_target_while_one_is_pursued(bench: Any) -> None:
     assert not bench.partition("orders").is_reassigning
 
 
-def test_the_same_target_again_waits_on(bench: Any) -> None:
+def test_repeating_a_reassignment_writes_no_record(bench: Any) -> None:
     reassign(bench, 4, 2)
     before = len(bench.log)
     reassign(bench, 4, 2)
     assert len(bench.log) == before
 
 
-def test_a_leader_that_recovers_is_alone_until_it_has(make_bench: Any) -> None:
+def test_recovering_leader_must_be_alone_in_the_isr(make_bench: Any) -> None:
     bench = make_bench(unclean_leader_election_enable="true")
     bench.activate()
     bench.up(1, 2)
@@ -244,5 +244,5 @@ def test_a_leader_that_recovers_is_alone_until_it_has(make_bench: Any) -> None:
     bench.heartbeat(1)
     assert refusal(bench, [2, 1], leader_recovery_state=1) == ErrorCode.INVALID_REQUEST
     recovered = report(bench, [2, 1])
-    assert (recovered.error_code, recovered.leader_recovery_state) == (0, 0)
+    assert (recovered.error_code, recovered.leader_recovery_state) == (ErrorCode.NONE, 0)
     assert refusal(bench, [2], leader_recovery_state=1) == ErrorCode.INVALID_REQUEST

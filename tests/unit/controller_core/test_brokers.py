@@ -1,4 +1,4 @@
-"""Registration, fencing, controlled shutdown, restarts; and blocks of producer ids."""
+"""Tests broker registration, fencing, controlled shutdown, restarts and producer id blocks."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def create_topic(bench: Any, name: str, partitions: int = 1, factor: int = 1) ->
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=factor)
     request = CreateTopicsRequest(topics=[topic])
     (result,) = bench.take(bench.decide(request)).topics
-    assert result.error_code == 0, result.error_message
+    assert result.error_code == ErrorCode.NONE, result.error_message
 
 
 def test_the_broker_epoch_is_the_offset_of_the_registration(make_bench: Any) -> None:
@@ -40,7 +40,7 @@ def test_the_broker_epoch_is_the_offset_of_the_registration(make_bench: Any) -> 
     assert broker.log_dirs == [UUID(int=1001)]
 
 
-def test_it_is_up_once_it_has_applied_its_own_registration(make_bench: Any) -> None:
+def test_broker_is_unfenced_after_applying_its_registration(make_bench: Any) -> None:
     bench = make_bench()
     bench.activate()
     epoch = bench.register(1)
@@ -58,7 +58,7 @@ def test_it_is_up_once_it_has_applied_its_own_registration(make_bench: Any) -> N
 
 
 def foo(lowest: int, highest: int) -> Feature:
-    """A feature that nobody has finalised."""
+    """Return a supported range for a feature that has not been finalized."""
     return Feature(name="foo", min_supported_version=lowest, max_supported_version=highest)
 
 
@@ -79,7 +79,7 @@ def foo(lowest: int, highest: int) -> Feature:
         ({"is_migrating_zk_broker": True}, ErrorCode.BROKER_ID_NOT_REGISTERED),
     ],
 )
-def test_registrations_that_are_refused(
+def test_invalid_registration_is_rejected(
     bench: Any, change: dict[str, Any], code: ErrorCode
 ) -> None:
     with pytest.raises(KafkaError) as refused:
@@ -88,7 +88,7 @@ def test_registrations_that_are_refused(
     assert 2 not in bench.image.brokers
 
 
-def test_a_finalised_feature_must_be_supported(bench: Any) -> None:
+def test_broker_must_support_finalized_features(bench: Any) -> None:
     request = bench.registration(2, None, -1, None)
     request.features = [f for f in request.features if f.name == "metadata.version"]
     with pytest.raises(KafkaError) as refused:
@@ -100,7 +100,7 @@ def test_a_finalised_feature_must_be_supported(bench: Any) -> None:
     )
 
 
-def test_two_processes_with_one_id(bench: Any) -> None:
+def test_duplicate_registration_is_rejected_until_the_session_expires(bench: Any) -> None:
     bench.up(2)
     with pytest.raises(KafkaError) as refused:
         bench.register(2, incarnation=77)
@@ -110,7 +110,7 @@ def test_two_processes_with_one_id(bench: Any) -> None:
     assert bench.image.brokers[2].epoch == epoch == bench.image.offset
 
 
-def test_a_process_without_a_heartbeat_gives_way_to_another(bench: Any) -> None:
+def test_registration_without_a_heartbeat_can_be_replaced(bench: Any) -> None:
     bench.register(2, incarnation=77)
     assert bench.register(2, incarnation=78) == bench.image.offset
     bench.heartbeat(2, offset=0)
@@ -119,14 +119,14 @@ def test_a_process_without_a_heartbeat_gives_way_to_another(bench: Any) -> None:
     assert refused.value.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION
 
 
-def test_the_controllers_own_broker_need_not_wait(bench: Any) -> None:
-    """Its former process was the former controller's: it is dead if this one lives."""
+def test_colocated_broker_registers_without_waiting_for_its_old_session(bench: Any) -> None:
+    """The broker's previous process must be dead, because it also ran the previous controller."""
     bench.controller.state.sessions.begin(bench.image.brokers.values(), 0)
     assert bench.register(1, incarnation=77) == bench.image.offset
 
 
-def test_a_new_controller_has_heard_of_no_process_yet(bench: Any) -> None:
-    """All nodes have died and come back: nobody waits for the session of a former self."""
+def test_new_controller_accepts_restarted_brokers_immediately(bench: Any) -> None:
+    """After a restart of all nodes, no broker waits for the session of its previous process."""
     bench.up(2)
     bench.controller.state.sessions.begin(bench.image.brokers.values(), bench.now_ms)
     epoch = bench.register(2, incarnation=77)
@@ -140,7 +140,7 @@ def test_the_same_process_amends_its_registration(bench: Any) -> None:
     assert (bench.image.brokers[2].rack, bench.image.brokers[2].fenced) == ("r2", False)
 
 
-def test_a_former_process_is_told_so(bench: Any) -> None:
+def test_heartbeat_with_a_stale_epoch_is_rejected(bench: Any) -> None:
     request = BrokerHeartbeatRequest(broker_id=1, broker_epoch=0)
     with pytest.raises(KafkaError) as stale:
         bench.decide(request, 0)
@@ -151,7 +151,7 @@ def test_a_former_process_is_told_so(bench: Any) -> None:
 
 
 def test_a_clean_stop_and_start_of_a_sole_broker(bench: Any) -> None:
-    """As a real 4.3.0 wrote it: the leader goes, stays eligible, and comes back: two epochs."""
+    """As in Kafka 4.3.0, the leader stays eligible while stopped and returns two epochs later."""
     create_topic(bench, "orders", 2)
     assert not bench.heartbeat(1, want_shut_down=True).should_shut_down
     assert bench.image.brokers[1].in_controlled_shutdown
@@ -182,7 +182,7 @@ def test_a_kill_and_restart_of_a_sole_broker(bench: Any) -> None:
     assert back.leader_recovery_state == 1
 
 
-def test_a_session_that_runs_out_fences(bench: Any) -> None:
+def test_expired_session_fences_the_broker(bench: Any) -> None:
     bench.up(2)
     create_topic(bench, "orders", 2, 2)
     bench.now_ms += 8_999
@@ -200,7 +200,7 @@ def test_a_session_that_runs_out_fences(bench: Any) -> None:
     assert not bench.periodic()
 
 
-def test_a_broker_may_leave_when_the_others_know(bench: Any) -> None:
+def test_controlled_shutdown_waits_for_other_brokers_to_catch_up(bench: Any) -> None:
     bench.up(2)
     create_topic(bench, "orders", 4, 2)
     seen = bench.image.offset
@@ -214,7 +214,7 @@ def test_a_broker_may_leave_when_the_others_know(bench: Any) -> None:
     assert bench.heartbeat(2, want_shut_down=True).should_shut_down
 
 
-def test_a_failed_directory_takes_its_partitions_out(bench: Any) -> None:
+def test_failed_directory_removes_its_replicas_from_the_isr(bench: Any) -> None:
     good, bad = UUID(int=2001), UUID(int=2002)
     bench.register(2, log_dirs=[good, bad])
     bench.heartbeat(2)
@@ -234,8 +234,8 @@ def test_a_failed_directory_takes_its_partitions_out(bench: Any) -> None:
     assert all(bench.partition("orders", index).leader == -1 for index in lost)
 
 
-def test_a_replica_in_a_directory_that_its_broker_does_not_have_cannot_lead(bench: Any) -> None:
-    """As a real 4.3.0: with another directory.id the partitions stay without a leader."""
+def test_replica_in_a_missing_directory_cannot_lead(bench: Any) -> None:
+    """As in Kafka 4.3.0, the partitions stay leaderless if the directory.id has changed."""
     create_topic(bench, "orders")
     bench.heartbeat(1, want_fence=True)
     bench.register(1, previous_epoch=bench.image.brokers[1].epoch, log_dirs=[UUID(int=5000)])
@@ -248,7 +248,7 @@ def test_a_replica_in_a_directory_that_its_broker_does_not_have_cannot_lead(benc
     assert bench.partition("orders").leader == 1
 
 
-def test_producer_ids_come_in_blocks_and_never_twice(bench: Any) -> None:
+def test_producer_id_blocks_are_never_reused(bench: Any) -> None:
     epoch = bench.image.brokers[1].epoch
     request = AllocateProducerIdsRequest(broker_id=1, broker_epoch=epoch)
     starts = [bench.take(bench.decide(request)).producer_id_start for _ in range(3)]
@@ -269,7 +269,7 @@ def test_record_versions_follow_metadata_version() -> None:
     assert versions(TopicRecord(), 30) == [0]
 
 
-def test_a_change_of_a_broker_is_written_in_the_first_version_that_can_say_it() -> None:
+def test_registration_change_uses_the_lowest_sufficient_record_version() -> None:
     changes: list[dict[str, Any]] = [
         {"fenced": 1},
         {"in_controlled_shutdown": 1},

@@ -1,4 +1,4 @@
-"""AlterClientQuotas: what can be limited, and how it is kept."""
+"""Tests how AlterClientQuotas validates and stores quotas."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasRequestEntryData,
@@ -21,7 +22,7 @@ Answer = tuple[int, str | None]
 
 
 def entry(entity: Entity, *operations: tuple[str, float | None]) -> Any:
-    """Quotas to set; a value of None removes."""
+    """Build a request entry that sets quotas, or removes those whose value is None."""
     return AlterClientQuotasRequestEntryData(
         entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()],
         ops=[
@@ -39,11 +40,11 @@ def alter(bench: Any, *entries: Any, validate_only: bool = False) -> list[Answer
 def test_quotas_are_set_changed_and_removed(bench: Any) -> None:
     user = {"user": "u"}
     changes = (("producer_byte_rate", 1000.0), ("request_percentage", 12.5))
-    assert alter(bench, entry(user, *changes)) == [(0, None)]
+    assert alter(bench, entry(user, *changes)) == [(ErrorCode.NONE, None)]
     quotas = bench.image.client_quotas
     assert quotas == {(("user", "u"),): dict(changes)}
     before = len(bench.log)
-    assert alter(bench, entry(user, changes[0])) == [(0, None)]
+    assert alter(bench, entry(user, changes[0])) == [(ErrorCode.NONE, None)]
     assert len(bench.log) == before
     alter(bench, entry(user, ("producer_byte_rate", None), ("absent", None)))
     assert quotas == {(("user", "u"),): {"request_percentage": 12.5}}
@@ -51,7 +52,7 @@ def test_quotas_are_set_changed_and_removed(bench: Any) -> None:
     assert quotas == {}
 
 
-def test_users_clients_addresses_and_defaults_are_told_apart(bench: Any) -> None:
+def test_entity_types_and_defaults_are_distinct(bench: Any) -> None:
     entities: list[Entity] = [
         {"user": "u"},
         {"user": None},
@@ -61,7 +62,7 @@ def test_users_clients_addresses_and_defaults_are_told_apart(bench: Any) -> None
     ]
     rate = ("consumer_byte_rate", 5.0)
     answers = alter(bench, *(entry(entity, rate) for entity in entities))
-    assert answers == [(0, None)] * 5
+    assert answers == [(ErrorCode.NONE, None)] * 5
     alter(bench, entry({"ip": None}, ("connection_creation_rate", 3.0)))
     assert len(bench.image.client_quotas) == 6
     again = MetadataImage()
@@ -70,31 +71,37 @@ def test_users_clients_addresses_and_defaults_are_told_apart(bench: Any) -> None
     assert again.client_quotas == bench.image.client_quotas
 
 
-def test_validation_changes_nothing(bench: Any) -> None:
+def test_validate_only_changes_nothing(bench: Any) -> None:
     good = entry({"user": "u"}, ("producer_byte_rate", 1.0))
     bad = entry({"user": "v"}, ("producer_byte_rate", -1.0))
     answers = alter(bench, good, bad, validate_only=True)
-    assert answers == [(0, None), (42, "Quota producer_byte_rate must be greater than 0")]
+    assert answers == [
+        (ErrorCode.NONE, None),
+        (ErrorCode.INVALID_REQUEST, "Quota producer_byte_rate must be greater than 0"),
+    ]
     assert bench.image.client_quotas == {}
 
 
-def test_an_entity_changes_as_a_whole_and_fails_alone(bench: Any) -> None:
+def test_entity_changes_are_atomic_and_independent(bench: Any) -> None:
     answers = alter(
         bench,
         entry({"user": "u"}, ("consumer_byte_rate", 5.0), ("nope", 1.0)),
         entry({"user": "w"}, ("consumer_byte_rate", 11.0)),
     )
-    assert answers == [(42, "Invalid configuration key nope"), (0, None)]
+    assert answers == [
+        (ErrorCode.INVALID_REQUEST, "Invalid configuration key nope"),
+        (ErrorCode.NONE, None),
+    ]
     assert list(bench.image.client_quotas) == [(("user", "w"),)]
 
 
-def test_an_entity_comes_once(bench: Any) -> None:
+def test_duplicate_entity_is_rejected(bench: Any) -> None:
     rate = ("producer_byte_rate", 1.0)
     one = entry({"user": None, "client-id": "c"}, rate)
     other = entry({"client-id": "c", "user": None}, rate)
     text = "Ignoring duplicate entity ClientQuotaEntity(entries={client-id=c, user=null})"
-    assert alter(bench, one, other) == [(42, text)]
-    assert alter(bench, entry({"user": "u"}, rate, rate))[0][0] == 42
+    assert alter(bench, one, other) == [(ErrorCode.INVALID_REQUEST, text)]
+    assert alter(bench, entry({"user": "u"}, rate, rate))[0][0] == ErrorCode.INVALID_REQUEST
     assert bench.image.client_quotas == {}
 
 
@@ -156,16 +163,18 @@ def test_an_entity_comes_once(bench: Any) -> None:
         ),
     ],
 )
-def test_what_cannot_be_limited_so_is_refused(
+def test_invalid_quota_is_rejected(
     bench: Any, entity: Entity, key: str, value: float, text: str | None
 ) -> None:
     asked = entry(entity, (key, value))
     asked.ops[0].value, asked.ops[0].remove = value, False
     (answer,) = alter(bench, asked)
-    assert answer == (42, text or f"Quota {key} must be greater than 0")
+    assert answer == (ErrorCode.INVALID_REQUEST, text or f"Quota {key} must be greater than 0")
     assert bench.image.client_quotas == {}
 
 
 @pytest.mark.parametrize("address", ["1.2.3.4", "::1", "fe80::1%eth0", "localhost", "a.example"])
-def test_addresses_and_names_of_hosts_are_limited(bench: Any, address: str) -> None:
-    assert alter(bench, entry({"ip": address}, ("connection_creation_rate", 2.0))) == [(0, None)]
+def test_ip_quotas_accept_addresses_and_host_names(bench: Any, address: str) -> None:
+    assert alter(bench, entry({"ip": address}, ("connection_creation_rate", 2.0))) == [
+        (ErrorCode.NONE, None)
+    ]

@@ -1,4 +1,4 @@
-"""Dynamic configs of topics, brokers, groups and subscriptions; bootstrap records."""
+"""Tests dynamic configs of topics, brokers, groups and subscriptions, and bootstrap records."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import alter_configs as replacing
 from minikafka.protocol.messages import incremental_alter_configs as incremental
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -70,16 +71,25 @@ def replace(bench: Any, kind: int, name: str, **configs: str | None) -> tuple[in
 
 
 def test_keys_are_set_and_removed(orders: Any) -> None:
-    assert alter(orders, TOPIC_RESOURCE, "orders", ("retention.ms", SET, "5")) == (0, None)
+    assert alter(orders, TOPIC_RESOURCE, "orders", ("retention.ms", SET, "5")) == (
+        ErrorCode.NONE,
+        None,
+    )
     assert orders.image.topic_configs("orders") == {"retention.ms": "5"}
-    assert alter(orders, TOPIC_RESOURCE, "orders", ("retention.ms", DELETE, None)) == (0, None)
+    assert alter(orders, TOPIC_RESOURCE, "orders", ("retention.ms", DELETE, None)) == (
+        ErrorCode.NONE,
+        None,
+    )
     assert orders.log[-1].value is None
     assert (TOPIC_RESOURCE, "orders") not in orders.image.configs
 
 
-def test_lists_are_appended_to_from_their_default(orders: Any) -> None:
+def test_append_and_subtract_start_from_the_default(orders: Any) -> None:
     def policy(operation: int, value: str) -> str | None:
-        assert alter(orders, TOPIC_RESOURCE, "orders", ("cleanup.policy", operation, value))[0] == 0
+        assert (
+            alter(orders, TOPIC_RESOURCE, "orders", ("cleanup.policy", operation, value))[0]
+            == ErrorCode.NONE
+        )
         return orders.image.topic_configs("orders").get("cleanup.policy")  # type: ignore[no-any-return]
 
     assert policy(APPEND, "compact") == "delete,compact"
@@ -93,88 +103,118 @@ def test_lists_are_appended_to_from_their_default(orders: Any) -> None:
 @pytest.mark.parametrize(
     ("kind", "name", "operation", "code", "text"),
     [
-        (2, "nosuch", ("retention.ms", SET, "5"), 3, "The topic 'nosuch' does not exist."),
+        (
+            2,
+            "nosuch",
+            ("retention.ms", SET, "5"),
+            ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+            "The topic 'nosuch' does not exist.",
+        ),
         (
             2,
             "..",
             ("retention.ms", SET, "5"),
-            17,
+            ErrorCode.INVALID_TOPIC_EXCEPTION,
             "Topic name is invalid: '..' is not allowed",
         ),
-        (2, "", ("retention.ms", SET, "5"), 42, "Default topic resources are not allowed."),
-        (2, "orders", ("foo", SET, "5"), 40, "Unknown topic config name: foo"),
+        (
+            2,
+            "",
+            ("retention.ms", SET, "5"),
+            ErrorCode.INVALID_REQUEST,
+            "Default topic resources are not allowed.",
+        ),
+        (
+            2,
+            "orders",
+            ("foo", SET, "5"),
+            ErrorCode.INVALID_CONFIG,
+            "Unknown topic config name: foo",
+        ),
         (
             2,
             "orders",
             ("retention.ms", SET, "x"),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "Invalid value x for configuration retention.ms: Not a number of type LONG",
         ),
         (
             2,
             "orders",
             ("retention.ms", APPEND, "5"),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "Can't APPEND to key retention.ms because its type is not LIST.",
         ),
         (
             2,
             "orders",
             ("retention.ms", SET, None),
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Null value not supported for : retention.ms",
         ),
-        (2, "orders", ("retention.ms", 4, "5"), -1, None),
+        (2, "orders", ("retention.ms", 4, "5"), ErrorCode.UNKNOWN_SERVER_ERROR, None),
         (
             4,
             "1",
             ("min.insync.replicas", SET, "2"),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",
         ),
         (
             4,
             "",
             ("min.insync.replicas", DELETE, None),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
         ),
         (
             4,
             "x",
             ("log.retention.ms", SET, "1"),
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Unable to parse broker name as a base 10 number.",
         ),
-        (4, "9", ("log.retention.ms", SET, "1"), 102, "No broker with id 9 found."),
+        (
+            4,
+            "9",
+            ("log.retention.ms", SET, "1"),
+            ErrorCode.BROKER_ID_NOT_REGISTERED,
+            "No broker with id 9 found.",
+        ),
         (
             32,
             "",
             ("consumer.session.timeout.ms", SET, "46000"),
-            42,
+            ErrorCode.INVALID_REQUEST,
             "Default group resources are not allowed.",
         ),
         (
             32,
             "g",
             ("consumer.session.timeout.ms", SET, "1"),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "consumer.session.timeout.ms must be greater than or equal to "
             "group.consumer.min.session.timeout.ms",
         ),
-        (16, "", ("interval.ms", SET, "100000"), 42, "Subscription name can't be empty"),
-        (99, "x", ("a", SET, "b"), 42, "Unknown resource type 99"),
+        (
+            16,
+            "",
+            ("interval.ms", SET, "100000"),
+            ErrorCode.INVALID_REQUEST,
+            "Subscription name can't be empty",
+        ),
+        (99, "x", ("a", SET, "b"), ErrorCode.INVALID_REQUEST, "Unknown resource type 99"),
         (
             2,
             "orders",
             ("leader.replication.throttled.replicas", SET, "1:1," * 10_000 + "1:1"),
-            40,
+            ErrorCode.INVALID_CONFIG,
             "The configuration value cannot be added because it exceeds the maximum value size of "
             "32767 bytes.",
         ),
     ],
 )
-def test_refusals(
+def test_invalid_config_change_is_rejected(
     orders: Any, kind: int, name: str, operation: Operation, code: int, text: str | None
 ) -> None:
     before = len(orders.log)
@@ -182,19 +222,19 @@ def test_refusals(
     assert len(orders.log) == before
 
 
-def test_a_resource_is_changed_as_a_whole_or_not_at_all(orders: Any) -> None:
+def test_changes_to_a_resource_are_atomic(orders: Any) -> None:
     outcome = alter(
         orders, TOPIC_RESOURCE, "orders", ("retention.ms", SET, "5"), ("segment.ms", SET, "0")
     )
-    assert outcome[0] == 40
+    assert outcome[0] == ErrorCode.INVALID_CONFIG
     assert orders.image.topic_configs("orders") == {}
 
 
-def test_a_key_twice_or_a_resource_twice(orders: Any) -> None:
+def test_duplicate_keys_and_resources_are_rejected(orders: Any) -> None:
     twice = alter(
         orders, TOPIC_RESOURCE, "orders", ("retention.ms", SET, "5"), ("retention.ms", SET, "6")
     )
-    assert twice == (42, "Error due to duplicate config keys")
+    assert twice == (ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
     resource = incremental.AlterConfigsResource(
         resource_type=TOPIC_RESOURCE,
         resource_name="orders",
@@ -203,51 +243,63 @@ def test_a_key_twice_or_a_resource_twice(orders: Any) -> None:
     request = incremental.IncrementalAlterConfigsRequest(resources=[resource, resource])
     results = orders.take(orders.decide(request)).responses
     assert [(r.error_code, r.error_message) for r in results] == [
-        (42, "Each resource must appear at most once.")
+        (ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
     ] * 2
 
 
 def test_brokers_groups_and_subscriptions_have_configs_too(orders: Any) -> None:
-    assert alter(orders, BROKER_RESOURCE, "1", ("log.retention.ms", SET, "5")) == (0, None)
-    assert alter(orders, BROKER_RESOURCE, "", ("log.retention.ms", SET, "6")) == (0, None)
-    assert alter(orders, GROUP_RESOURCE, "g", ("consumer.session.timeout.ms", SET, "46000")) == (
-        0,
+    assert alter(orders, BROKER_RESOURCE, "1", ("log.retention.ms", SET, "5")) == (
+        ErrorCode.NONE,
         None,
     )
-    assert alter(orders, CLIENT_METRICS_RESOURCE, "m", ("interval.ms", SET, "100000")) == (0, None)
+    assert alter(orders, BROKER_RESOURCE, "", ("log.retention.ms", SET, "6")) == (
+        ErrorCode.NONE,
+        None,
+    )
+    assert alter(orders, GROUP_RESOURCE, "g", ("consumer.session.timeout.ms", SET, "46000")) == (
+        ErrorCode.NONE,
+        None,
+    )
+    assert alter(orders, CLIENT_METRICS_RESOURCE, "m", ("interval.ms", SET, "100000")) == (
+        ErrorCode.NONE,
+        None,
+    )
     assert orders.image.broker_configs(1) == {"log.retention.ms": "5"}
     assert orders.image.cluster_configs["log.retention.ms"] == "6"
     assert orders.image.config(GROUP_RESOURCE, "g") == {"consumer.session.timeout.ms": "46000"}
 
 
-def test_a_broker_key_is_written_even_if_it_stays(orders: Any) -> None:
+def test_unchanged_broker_config_is_still_written(orders: Any) -> None:
     for _ in range(2):
         before = len(orders.log)
         alter(orders, BROKER_RESOURCE, "1", ("log.retention.ms", SET, "5"))
         assert len(orders.log) == before + 1
 
 
-def test_a_new_minimum_clears_all_that_was_eligible(orders: Any) -> None:
+def test_changing_min_isr_clears_the_elr(orders: Any) -> None:
     alter(orders, BROKER_RESOURCE, "", ("min.insync.replicas", SET, "2"))
     assert type(orders.log[-1]).__name__ == "ClearElrRecord"
     assert orders.log[-1].topic_name == ""
 
 
-def test_replacing_removes_what_is_not_given(orders: Any) -> None:
-    assert replace(orders, TOPIC_RESOURCE, "orders", retention_ms="5", segment_ms="9") == (0, None)
-    assert replace(orders, TOPIC_RESOURCE, "orders", retention_ms="6") == (0, None)
+def test_alter_configs_removes_omitted_keys(orders: Any) -> None:
+    assert replace(orders, TOPIC_RESOURCE, "orders", retention_ms="5", segment_ms="9") == (
+        ErrorCode.NONE,
+        None,
+    )
+    assert replace(orders, TOPIC_RESOURCE, "orders", retention_ms="6") == (ErrorCode.NONE, None)
     assert [(r.name, r.value) for r in orders.log[-2:]] == [
         ("retention.ms", "6"),
         ("segment.ms", None),
     ]
-    assert replace(orders, TOPIC_RESOURCE, "orders") == (0, None)
+    assert replace(orders, TOPIC_RESOURCE, "orders") == (ErrorCode.NONE, None)
     assert orders.image.topic_configs("orders") == {}
 
 
-def test_replacing_cannot_remove_the_clusters_minimum(orders: Any) -> None:
+def test_alter_configs_cannot_remove_the_cluster_min_isr(orders: Any) -> None:
     code, text = replace(orders, BROKER_RESOURCE, "", log_retention_ms="5000")
     assert (code, text) == (
-        40,
+        ErrorCode.INVALID_CONFIG,
         "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
     )
 
@@ -255,11 +307,14 @@ def test_replacing_cannot_remove_the_clusters_minimum(orders: Any) -> None:
 def test_validate_only(orders: Any) -> None:
     before = len(orders.log)
     operation = ("retention.ms", SET, "5")
-    assert alter(orders, TOPIC_RESOURCE, "orders", operation, validate_only=True) == (0, None)
+    assert alter(orders, TOPIC_RESOURCE, "orders", operation, validate_only=True) == (
+        ErrorCode.NONE,
+        None,
+    )
     assert len(orders.log) == before
 
 
-def test_the_first_records_of_a_cluster(make_bench: Any) -> None:
+def test_bootstrap_records_of_a_new_cluster(make_bench: Any) -> None:
     bench = make_bench(min_insync_replicas="1")
     bench.activate()
     assert [type(record).__name__ for record in bench.log] == [
@@ -283,7 +338,7 @@ def test_the_first_records_of_a_cluster(make_bench: Any) -> None:
     assert len(bench.log) == before
 
 
-def test_an_open_transaction_is_aborted_at_takeover(make_bench: Any) -> None:
+def test_open_transaction_is_aborted_on_activation(make_bench: Any) -> None:
     bench = make_bench()
     half = [BeginTransactionRecord(name="Bootstrap records"), *bootstrap_feature_records()]
     bench.controller.replay(half, last_offset=len(half) - 1, epoch=1, wall_ms=0)

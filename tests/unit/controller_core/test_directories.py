@@ -1,4 +1,4 @@
-"""AssignReplicasToDirs: brokers that tell in which directory a replica is."""
+"""Tests AssignReplicasToDirs, in which brokers report the log directories of their replicas."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ UNKNOWN = UUID(int=99)
 
 @pytest.fixture
 def bench(make_bench: Any) -> Any:
-    """Two brokers, the second with two directories; three partitions on both."""
+    """Return two brokers, the second with two directories, and three partitions on both."""
     made = make_bench()
     made.activate()
     made.up(1)
@@ -70,54 +70,62 @@ def directory(bench: Any, index: int) -> Any:
     return bench.partition("orders", index).directory_of(2)
 
 
-def test_directories_are_noted_and_nothing_else_changes(bench: Any) -> None:
+def test_assignment_changes_only_the_directories(bench: Any) -> None:
     before = bench.partition("orders", 0)
-    assert assign(bench, {FIRST: [0, 1], SECOND: [2]}) == [0, 0, 0]
+    assert assign(bench, {FIRST: [0, 1], SECOND: [2]}) == [
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+    ]
     assert [directory(bench, index) for index in range(3)] == [FIRST, FIRST, SECOND]
     assert bench.partition("orders", 0).isr == before.isr
     assert bench.partition("orders", 0).leader_epoch == before.leader_epoch
     said = len(bench.log)
-    assert assign(bench, {FIRST: [0, 1], SECOND: [2]}) == [0, 0, 0]
+    assert assign(bench, {FIRST: [0, 1], SECOND: [2]}) == [
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+    ]
     assert len(bench.log) == said
 
 
-def test_in_a_failed_directory_a_replica_is_not_in_sync(bench: Any) -> None:
-    assert assign(bench, {FAILED: [0, 1, 2]}) == [0, 0, 0]
+def test_replica_in_a_failed_directory_leaves_the_isr(bench: Any) -> None:
+    assert assign(bench, {FAILED: [0, 1, 2]}) == [ErrorCode.NONE, ErrorCode.NONE, ErrorCode.NONE]
     for index in range(3):
         partition = bench.partition("orders", index)
         assert (partition.isr, partition.leader) == ([1], 1)
         assert directory(bench, index) == FAILED
 
 
-def test_a_lost_replica_is_not_eligible_either(bench: Any) -> None:
+def test_lost_replica_leaves_the_elr(bench: Any) -> None:
     create(bench, "paired", 1, 2, min_insync_replicas="2")
     topic_id = bench.image.topics["paired"].topic_id
-    assert assign(bench, {FAILED: [0]}, topic_id=topic_id) == [0]
+    assert assign(bench, {FAILED: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
     assert bench.partition("paired").elr == [2]
-    assert assign(bench, {LOST: [0]}, topic_id=topic_id) == [0]
+    assert assign(bench, {LOST: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
     assert bench.partition("paired").elr == []
 
 
-def test_what_is_lost_is_given_up_by_an_election_that_is_asked_for(bench: Any) -> None:
+def test_only_an_explicit_unclean_election_abandons_lost_data(bench: Any) -> None:
     create(bench, "lone", 2, unclean_leader_election_enable="true")
     topic_id = bench.image.topics["lone"].topic_id
-    assert assign(bench, {FAILED: [0]}, topic_id=topic_id) == [0]
+    assert assign(bench, {FAILED: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
     bench.heartbeat(2)
     bench.periodic()
-    assert bench.partition("lone").leader == -1, "the setting alone gives up nothing"
-    assert elect(bench, UNCLEAN, ("lone", 0)) == [("lone", 0, 0)]
+    assert bench.partition("lone").leader == -1, "the setting alone must not abandon data"
+    assert elect(bench, UNCLEAN, ("lone", 0)) == [("lone", 0, ErrorCode.NONE)]
     partition = bench.partition("lone")
     assert (partition.leader, partition.isr, partition.directories) == (2, [2], [UNASSIGNED])
 
 
-def test_what_is_not_there_is_told(bench: Any) -> None:
+def test_unknown_partitions_and_replicas_are_rejected(bench: Any) -> None:
     assert assign(bench, {FIRST: [7]}) == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     assert assign(bench, {FIRST: [0]}, topic_id=UNKNOWN) == [ErrorCode.UNKNOWN_TOPIC_ID]
     bench.up(3)
     assert assign(bench, {UUID(int=1003): [0]}, broker_id=3) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
-def test_a_former_process_is_refused(bench: Any) -> None:
+def test_stale_broker_epoch_is_rejected(bench: Any) -> None:
     with pytest.raises(KafkaError) as refused:
         assign(bench, {FIRST: [0]}, epoch=0)
     assert refused.value.code is ErrorCode.STALE_BROKER_EPOCH

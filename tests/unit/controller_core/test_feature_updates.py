@@ -1,4 +1,4 @@
-"""UpdateFeatures: up and down within what is served, all or nothing."""
+"""Tests UpdateFeatures: upgrades, downgrades, supported ranges and atomicity."""
 
 from __future__ import annotations
 
@@ -44,15 +44,15 @@ def refusal(bench: Any, *updates: tuple[str, int, int]) -> str:
     return refused.value.message.removeprefix(PREFIX)
 
 
-def test_a_feature_goes_down_and_up(bench: Any) -> None:
+def test_feature_can_be_downgraded_and_upgraded(bench: Any) -> None:
     assert bench.image.features[ELR] == 1
-    assert update(bench, (ELR, 0, SAFE)).error_code == 0
+    assert update(bench, (ELR, 0, SAFE)).error_code == ErrorCode.NONE
     assert ELR not in bench.image.features
     update(bench, (ELR, 1, UP))
     assert bench.image.features[ELR] == 1
 
 
-def test_eligible_leaders_need_one_minimum_for_all_brokers(make_bench: Any) -> None:
+def test_enabling_elr_makes_min_isr_cluster_wide(make_bench: Any) -> None:
     bench = make_bench(min_insync_replicas="2")
     bench.activate()
     bench.up(1)
@@ -64,7 +64,7 @@ def test_eligible_leaders_need_one_minimum_for_all_brokers(make_bench: Any) -> N
     assert bench.image.broker_configs(1) == {}
 
 
-def test_without_eligible_leaders_the_isr_is_never_empty(bench: Any) -> None:
+def test_disabling_elr_refills_an_empty_isr(bench: Any) -> None:
     bench.up(2)
     for name, replicas in (("alone", [2]), ("orders", [1, 2])):
         topic = CreatableTopic(
@@ -85,19 +85,19 @@ def test_without_eligible_leaders_the_isr_is_never_empty(bench: Any) -> None:
     assert bench.partition("alone").leader == 2
 
 
-def test_what_is_so_already_takes_no_record(bench: Any) -> None:
+def test_unchanged_level_writes_no_record(bench: Any) -> None:
     before = len(bench.log)
     answer = update(bench, ("metadata.version", 30, UP), (ELR, 1, SAFE), version=1)
     assert [(r.feature, r.error_code) for r in answer.results] == [
-        ("metadata.version", 0),
-        (ELR, 0),
+        ("metadata.version", ErrorCode.NONE),
+        (ELR, ErrorCode.NONE),
     ]
-    assert update(bench).error_code == 0
+    assert update(bench).error_code == ErrorCode.NONE
     assert len(bench.log) == before
 
 
-def test_validation_changes_nothing(bench: Any) -> None:
-    assert update(bench, (ELR, 0, SAFE), validate_only=True).error_code == 0
+def test_validate_only_changes_nothing(bench: Any) -> None:
+    assert update(bench, (ELR, 0, SAFE), validate_only=True).error_code == ErrorCode.NONE
     assert bench.image.features[ELR] == 1
 
 
@@ -130,12 +130,14 @@ def test_version_0_allows_a_downgrade_by_a_flag(bench: Any) -> None:
         ("kraft.version", 2, UP, "Local controller 1 only supports versions 0-1"),
     ],
 )
-def test_what_cannot_be_is_told(bench: Any, name: str, level: int, kind: int, reason: str) -> None:
-    told = refusal(bench, (ELR, 0, SAFE), (name, level, kind))
-    assert told == f"Invalid update version {level} for feature {name}. {reason}"
+def test_invalid_update_is_rejected_with_a_reason(
+    bench: Any, name: str, level: int, kind: int, reason: str
+) -> None:
+    message = refusal(bench, (ELR, 0, SAFE), (name, level, kind))
+    assert message == f"Invalid update version {level} for feature {name}. {reason}"
 
 
-def test_voters_become_records_when_the_quorum_knows_them_all(bench: Any) -> None:
+def test_kraft_version_upgrade_requires_support_from_all_voters(bench: Any) -> None:
     assert refusal(bench, ("kraft.version", 1, UP)) == (
         "Invalid upgrade of kraft.version to KRAFT_VERSION_1 because not all of the voters "
         "support it"
@@ -149,22 +151,22 @@ def test_voters_become_records_when_the_quorum_knows_them_all(bench: Any) -> Non
 
 
 @pytest.mark.parametrize("kind", [SAFE, UNSAFE])
-def test_voters_stay_records(bench: Any, kind: int) -> None:
+def test_kraft_version_cannot_be_downgraded(bench: Any, kind: int) -> None:
     bench.image.features["kraft.version"] = 1
-    told = refusal(bench, ("kraft.version", 0, kind))
-    assert told == (
+    message = refusal(bench, ("kraft.version", 0, kind))
+    assert message == (
         "Invalid update version 0 for feature kraft.version. Can't downgrade the version of this "
         "feature."
     )
 
 
 @pytest.mark.parametrize("name", SUPPORTED)
-def test_nothing_is_finalised_that_is_not_supported(bench: Any, name: str) -> None:
+def test_unsupported_level_is_rejected(bench: Any, name: str) -> None:
     refused = refusal(bench, (name, SUPPORTED[name][1] + 1, UP))
     assert f"for feature {name}. Local controller 1 " in refused
 
 
-def test_metadata_is_not_lost_by_a_downgrade(bench: Any) -> None:
+def test_lossy_metadata_downgrade_is_rejected(bench: Any) -> None:
     assert refusal(bench, ("metadata.version", 29, SAFE)) == (
         "Unsupported metadata.version downgrade from 30 to 29. Refusing to perform the requested "
         "downgrade because it might delete metadata information."
@@ -181,13 +183,13 @@ def test_metadata_is_not_lost_by_a_downgrade(bench: Any) -> None:
     )
 
 
-def test_eligible_leaders_need_records_that_know_them(bench: Any) -> None:
+def test_elr_requires_a_recent_metadata_version(bench: Any) -> None:
     update(bench, (ELR, 0, SAFE))
     bench.image.features["metadata.version"] = 22
     assert refusal(bench, (ELR, 1, UP)).endswith("It requires metadata.version 23 or higher.")
 
 
-def test_every_node_must_support_it(bench: Any) -> None:
+def test_every_node_must_support_the_new_level(bench: Any) -> None:
     bench.image.brokers[1].features["metadata.version"] = (7, 29)
     bench.image.features["metadata.version"] = 29
     assert refusal(bench, ("metadata.version", 30, UP)).endswith(

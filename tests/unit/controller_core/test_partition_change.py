@@ -1,4 +1,4 @@
-"""ISR, leader and eligible leaders of one partition: the rules of KIP-966 case by case."""
+"""Tests the KIP-966 rules for a partition's ISR, leader and eligible leader replicas."""
 
 from __future__ import annotations
 
@@ -44,42 +44,42 @@ def change(
     return None if record is None else merge_partition_change(before, record)
 
 
-def test_nothing_to_say() -> None:
+def test_unchanged_partition_produces_no_record() -> None:
     assert change(partition([1, 2, 3], 1), [1, 2, 3], [1, 2, 3]) is None
 
 
-def test_a_follower_goes_and_the_leader_keeps_its_epoch() -> None:
+def test_removing_a_follower_keeps_the_leader_epoch() -> None:
     after = change(partition([1, 2, 3], 1), [1, 2], [1, 2])
     assert after is not None
     assert (after.isr, after.leader, after.leader_epoch) == ([1, 2], 1, 4)
     assert (after.partition_epoch, after.elr) == (10, [])
 
 
-def test_the_leader_goes_and_the_next_in_sync_replica_leads_a_new_epoch() -> None:
+def test_next_in_sync_replica_replaces_the_leader_in_a_new_epoch() -> None:
     after = change(partition([1, 2, 3], 1), [2, 3], [2, 3])
     assert after is not None
     assert (after.isr, after.leader, after.leader_epoch) == ([2, 3], 2, 5)
 
 
-def test_preferred_order_decides_not_the_order_in_the_isr() -> None:
+def test_election_uses_replica_order_not_isr_order() -> None:
     after = change(partition([3, 2, 1], 1), [3, 2], [2, 3])
     assert after is not None
     assert after.leader == 2
 
 
-def test_below_the_minimum_those_that_leave_stay_eligible() -> None:
+def test_replicas_that_leave_below_min_isr_stay_eligible() -> None:
     after = change(partition([1, 2], 1), [1], [1])
     assert after is not None
     assert (after.isr, after.leader, after.elr) == ([1], 1, [2])
 
 
-def test_an_unclean_stop_costs_eligibility() -> None:
+def test_unclean_shutdown_removes_a_replica_from_the_elr() -> None:
     after = change(partition([1], 1, elr=[2]), [1], [1], unclean_shutdown=2)
     assert after is not None
     assert (after.isr, after.elr) == ([1], [])
 
 
-def test_the_isr_may_become_empty_and_remembers_the_last_leader() -> None:
+def test_empty_isr_records_the_last_known_leader() -> None:
     after = change(
         partition([1], 1, replicas=[1]), [], [], PartitionRules(elr=True, min_isr=1, unclean=False)
     )
@@ -88,7 +88,7 @@ def test_the_isr_may_become_empty_and_remembers_the_last_leader() -> None:
     assert (after.elr, after.last_known_elr) == ([1], [1])
 
 
-def test_an_eligible_replica_leads_when_nobody_is_in_sync() -> None:
+def test_eligible_replica_leads_when_the_isr_is_empty() -> None:
     before = partition([], -1, elr=[2, 3], last_known_elr=[1])
     after = change(before, [], [3])
     assert after is not None
@@ -96,7 +96,7 @@ def test_an_eligible_replica_leads_when_nobody_is_in_sync() -> None:
     assert (after.elr, after.last_known_elr, after.leader_recovery_state) == ([2], [], 0)
 
 
-def test_the_last_leader_is_taken_back_as_an_unclean_election() -> None:
+def test_last_known_leader_is_elected_uncleanly() -> None:
     before = partition([], -1, last_known_elr=[3])
     assert change(before, [], [1, 2]) is None
     after = change(before, [], [1, 2, 3])
@@ -105,22 +105,22 @@ def test_the_last_leader_is_taken_back_as_an_unclean_election() -> None:
     assert after.last_known_elr == []
 
 
-def test_enough_in_sync_again_and_nobody_need_be_eligible() -> None:
+def test_elr_is_cleared_when_the_isr_reaches_the_minimum() -> None:
     after = change(partition([1], 1, elr=[2, 3]), [1, 2], [1, 2])
     assert after is not None
     assert (after.isr, after.elr) == ([1, 2], [])
 
 
-def test_unclean_election_takes_anybody_that_is_up() -> None:
+def test_unclean_election_picks_any_online_replica() -> None:
     rules = PartitionRules(elr=True, min_isr=2, unclean=True)
     after = change(partition([1], 1), [], [3], rules)
     assert after is not None
-    # 1 stopped cleanly, but is not here; the topic would rather lose records than wait.
+    # Broker 1 stopped cleanly but is offline, and the topic prefers availability to durability.
     assert (after.isr, after.leader, after.leader_recovery_state) == ([3], 3, 1)
     assert after.elr == []
 
 
-def test_without_the_feature_the_last_replica_stays_in_sync() -> None:
+def test_without_elr_the_last_replica_stays_in_the_isr() -> None:
     after = change(partition([1], 1), [], [], PLAIN)
     assert after is not None
     assert (after.isr, after.leader, after.leader_epoch) == ([1], -1, 5)
@@ -131,7 +131,7 @@ def test_without_the_feature_the_last_replica_stays_in_sync() -> None:
     assert back.leader_recovery_state == 0
 
 
-def test_epochs_only_ever_rise() -> None:
+def test_epochs_never_decrease() -> None:
     now = partition([1, 2, 3], 1)
     epochs = [(now.leader_epoch, now.partition_epoch)]
     for isr, up in ([1], [1]), ([], []), ([], [2]), ([2], [2, 1]), ([2, 1], [1]), ([1], [1, 3]):

@@ -1,4 +1,4 @@
-"""CreatePartitions, and where replicas go."""
+"""Tests CreatePartitions and replica placement."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from minikafka.server.metadata.image import BrokerImage
 
 @pytest.fixture
 def orders(bench: Any) -> Any:
-    """One broker and the topic `orders` of one partition."""
+    """Return one broker and the topic `orders` with one partition."""
     request = CreateTopicsRequest(
         topics=[CreatableTopic(name="orders", num_partitions=1, replication_factor=1)]
     )
@@ -51,38 +51,48 @@ def grow(
     return results[0]  # type: ignore[no-any-return]
 
 
-def test_more_partitions(orders: Any) -> None:
-    assert grow(orders, 3).error_code == 0
+def test_partitions_can_be_added(orders: Any) -> None:
+    assert grow(orders, 3).error_code == ErrorCode.NONE
     assert list(orders.image.topics["orders"].partitions) == [0, 1, 2]
 
 
 @pytest.mark.parametrize(
     ("count", "assignments", "code", "text"),
     [
-        (1, None, 37, "Topic already has 1 partition(s)."),
+        (1, None, ErrorCode.INVALID_PARTITIONS, "Topic already has 1 partition(s)."),
         (
             0,
             None,
-            37,
+            ErrorCode.INVALID_PARTITIONS,
             "The topic orders currently has 1 partition(s); 0 would not be an increase.",
         ),
         (
             3,
             [[1]],
-            39,
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.",
         ),
-        (2, [[1, 1]], 39, "The manual partition assignment includes the broker 1 more than once."),
+        (
+            2,
+            [[1, 1]],
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+            "The manual partition assignment includes the broker 1 more than once.",
+        ),
         (
             2,
             [[9]],
-            39,
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "The manual partition assignment includes broker 9, but no such broker is registered.",
         ),
-        (2, [[]], 39, "The manual partition assignment includes an empty replica list."),
+        (
+            2,
+            [[]],
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+            "The manual partition assignment includes an empty replica list.",
+        ),
     ],
 )
-def test_refusals(
+def test_invalid_request_is_rejected(
     orders: Any, count: int, assignments: list[list[int]] | None, code: int, text: str
 ) -> None:
     result = grow(orders, count, assignments)
@@ -91,17 +101,17 @@ def test_refusals(
 
 
 @pytest.mark.parametrize("count", [10_002, 2**31 - 1])
-def test_more_than_ten_thousand_at_once_are_refused(orders: Any, count: int) -> None:
+def test_more_than_ten_thousand_new_partitions_are_rejected(orders: Any, count: int) -> None:
     result = grow(orders, count)
-    assert (result.error_code, result.error_message) == (-1, None)
+    assert (result.error_code, result.error_message) == (ErrorCode.UNKNOWN_SERVER_ERROR, None)
     assert len(orders.image.topics["orders"].partitions) == 1
 
 
-def test_an_assignment_has_the_replication_factor_of_the_others(orders: Any) -> None:
+def test_manual_assignment_must_match_the_replication_factor(orders: Any) -> None:
     orders.up(2)
     result = grow(orders, 2, [[1, 2]])
     assert (result.error_code, result.error_message) == (
-        39,
+        ErrorCode.INVALID_REPLICA_ASSIGNMENT,
         "The manual partition assignment includes a partition with 2 replica(s), but this is not "
         "consistent with previous partitions, which have 1 replica(s).",
     )
@@ -115,12 +125,12 @@ def test_an_assignment_has_the_replication_factor_of_the_others(orders: Any) -> 
         ("__share_group_state", "share.coordinator.state.topic.num.partitions"),
     ],
 )
-def test_what_maps_groups_to_partitions_stays(bench: Any, topic: str, setting: str) -> None:
+def test_internal_topics_cannot_grow(bench: Any, topic: str, setting: str) -> None:
     wanted = CreatableTopic(name=topic, num_partitions=2, replication_factor=1)
     bench.take(bench.decide(CreateTopicsRequest(topics=[wanted])))
     for is_trial in (True, False):
         result = grow(bench, 3, name=topic, validate_only=is_trial)
-        assert result.error_code == 37
+        assert result.error_code == ErrorCode.INVALID_PARTITIONS
         assert result.error_message.startswith(
             f"Cannot add partitions to {topic}: its 2 partition(s)"
         )
@@ -128,21 +138,24 @@ def test_what_maps_groups_to_partitions_stays(bench: Any, topic: str, setting: s
     assert len(bench.image.topics[topic].partitions) == 2
 
 
-def test_an_unknown_topic_has_a_code_and_no_text(orders: Any) -> None:
+def test_unknown_topic_error_has_no_message(orders: Any) -> None:
     result = grow(orders, 2, name="nosuch")
-    assert (result.error_code, result.error_message) == (3, None)
+    assert (result.error_code, result.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, None)
 
 
 def test_validate_only(orders: Any) -> None:
-    assert grow(orders, 5, validate_only=True).error_code == 0
+    assert grow(orders, 5, validate_only=True).error_code == ErrorCode.NONE
     assert len(orders.image.topics["orders"].partitions) == 1
 
 
-def test_a_topic_named_twice(orders: Any) -> None:
+def test_duplicate_topic_is_rejected(orders: Any) -> None:
     wanted = [CreatePartitionsTopic(name="orders", count=n, assignments=None) for n in (2, 3)]
     request = CreatePartitionsRequest(topics=wanted)
     (result,) = orders.take(orders.decide(request)).results
-    assert (result.error_code, result.error_message) == (42, "Duplicate topic name.")
+    assert (result.error_code, result.error_message) == (
+        ErrorCode.INVALID_REQUEST,
+        "Duplicate topic name.",
+    )
 
 
 def broker(broker_id: int, rack: str | None = None, *, fenced: bool = False) -> BrokerImage:
@@ -171,7 +184,7 @@ def test_leaders_and_replicas_are_even_without_racks(
     leaders = Counter(replicas[0] for replicas in placed)
     replicas_of = Counter(r for replicas in placed for r in replicas)
     assert max(leaders.values()) - min(leaders.get(n, 0) for n in nodes) <= 1
-    # Leaders come first: the one whose turn it is may hold a replica more than others already.
+    # Leader balance has priority, so the next leader may already have more replicas than others.
     assert max(replicas_of.values()) - min(replicas_of.get(n, 0) for n in nodes) <= 2
 
 
@@ -182,7 +195,7 @@ def test_leaders_and_replicas_are_even_without_racks(
     seed=st.integers(0, 1000),
     data=st.data(),
 )
-def test_replicas_lie_on_as_many_racks_as_there_are(
+def test_replicas_are_spread_over_all_racks(
     racks: int, width: int, partitions: int, seed: int, data: st.DataObject
 ) -> None:
     factor = data.draw(st.integers(1, racks * width))
@@ -195,11 +208,11 @@ def test_replicas_lie_on_as_many_racks_as_there_are(
     leaders = Counter(replicas[0] for replicas in placed)
     assert max(leaders.values()) - min(leaders.get(n, 0) for n in nodes) <= 1
     replicas_of = Counter(r for replicas in placed for r in replicas)
-    # Racks are as even as brokers when all have the same width; a remainder may fall on one.
+    # Racks of equal size are as balanced as brokers, but one rack may get the remainder.
     assert max(replicas_of.values()) - min(replicas_of.get(n, 0) for n in nodes) <= 2
 
 
-def test_what_a_broker_leads_is_followed_by_many() -> None:
+def test_followers_of_a_leader_are_spread_over_many_brokers() -> None:
     nodes = brokers(*(broker(n) for n in range(4)))
     placed = place_replicas(nodes, 24, 2, Random(1))
     followers = {leader: Counter(f for first, f in placed if first == leader) for leader in nodes}
@@ -218,7 +231,7 @@ def test_a_fenced_broker_is_left_out_while_others_suffice() -> None:
     assert all(2 not in replicas for replicas in place_replicas(nodes, 10, 2, Random(1)))
 
 
-def test_a_cordoned_broker_takes_nothing_new() -> None:
+def test_cordoned_broker_gets_no_new_replicas() -> None:
     full = broker(2)
     full.cordoned_log_dirs = list(full.log_dirs)
     nodes = brokers(broker(0), broker(1), full)

@@ -1,4 +1,4 @@
-"""What the active controller does as time goes by, and what it is told from outside."""
+"""Tests the active controller's periodic tasks and its handling of dead brokers."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ def create(bench: Any, name: str, *replicas: int) -> None:
     bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
 
 
-def come_into_sync(bench: Any, topic: str, *replicas: int) -> None:
-    """What the leader reports when a follower has caught up."""
+def set_isr(bench: Any, topic: str, *replicas: int) -> None:
+    """Set the partition's ISR to `replicas`, as if its leader had reported the change."""
     topic_id = bench.image.topics[topic].topic_id
     record = PartitionChangeRecord(partition_id=0, topic_id=topic_id, isr=list(replicas))
     bench.take(Decision([record], None))
@@ -50,14 +50,14 @@ def allow_unclean(bench: Any, topic: str) -> None:
 
 @pytest.fixture
 def bench(make_bench: Any) -> Any:
-    """A controller that is no broker, with three brokers."""
+    """Return a controller-only node with three brokers."""
     made = make_bench(node_id="100", controller_quorum_voters="100@localhost:9093")
     made.activate()
     made.up(1, 2, 3)
     return made
 
 
-def test_sessions_that_run_out_together_are_ended_one_by_one(bench: Any) -> None:
+def test_brokers_with_expired_sessions_are_fenced_one_at_a_time(bench: Any) -> None:
     create(bench, "orders", 1, 2, 3)
     bench.now_ms += 100
     bench.heartbeat(3)
@@ -72,7 +72,7 @@ def test_sessions_that_run_out_together_are_ended_one_by_one(bench: Any) -> None
     assert bench.controller.next_due_ms(has_other_nodes=False) == SESSION_MS + 100
 
 
-def test_a_new_active_controller_gives_everybody_a_full_session(bench: Any) -> None:
+def test_new_active_controller_gives_every_broker_a_full_session(bench: Any) -> None:
     bench.now_ms += 8_000
     bench.activate()
     bench.now_ms += SESSION_MS - 1
@@ -82,7 +82,7 @@ def test_a_new_active_controller_gives_everybody_a_full_session(bench: Any) -> N
     assert all(broker.fenced for broker in bench.image.brokers.values())
 
 
-def test_a_process_that_is_gone_is_fenced_at_once_and_followed_at_once(bench: Any) -> None:
+def test_dead_broker_is_fenced_and_can_register_again_immediately(bench: Any) -> None:
     create(bench, "orders", 1, 2)
     epoch = bench.image.brokers[1].epoch
     with pytest.raises(KafkaError) as refused:
@@ -98,32 +98,32 @@ def test_a_process_that_is_gone_is_fenced_at_once_and_followed_at_once(bench: An
     assert bench.image.brokers[1].is_active
 
 
-def test_who_was_let_go_need_not_be_waited_for(bench: Any) -> None:
+def test_broker_can_register_immediately_after_controlled_shutdown(bench: Any) -> None:
     assert bench.heartbeat(1, want_shut_down=True).should_shut_down
     epoch = bench.image.brokers[1].epoch
     assert bench.register(1, incarnation=77, previous_epoch=epoch) > epoch
 
 
-def test_who_was_fenced_and_is_gone_need_not_be_waited_for(bench: Any) -> None:
+def test_fenced_dead_broker_can_register_again_immediately(bench: Any) -> None:
     bench.heartbeat(1, want_fence=True)
     epoch = bench.image.brokers[1].epoch
     assert not bench.controller.fence_dead_broker(1, epoch).records
     assert bench.register(1, incarnation=77) > epoch
 
 
-def test_who_leads_nothing_may_leave_at_once(bench: Any) -> None:
+def test_broker_without_leaderships_may_shut_down_immediately(bench: Any) -> None:
     create(bench, "orders", 1, 2)
     gone = bench.heartbeat(2, want_shut_down=True)
     assert (gone.should_shut_down, gone.is_fenced) == (True, True)
     assert bench.partition("orders").isr == [1]
 
 
-def test_leadership_goes_back_to_preferred_replicas_in_sync(bench: Any) -> None:
+def test_leadership_returns_to_in_sync_preferred_replicas(bench: Any) -> None:
     create(bench, "orders", 1, 2)
     create(bench, "late", 1, 2)
     bench.heartbeat(1, want_fence=True)
     bench.heartbeat(1)
-    come_into_sync(bench, "orders", 2, 1)
+    set_isr(bench, "orders", 2, 1)
     epoch = bench.partition("orders").leader_epoch
     while bench.now_ms < 300_000:
         assert (bench.partition("orders").leader, bench.partition("late").leader) == (2, 2)
@@ -136,7 +136,7 @@ def test_leadership_goes_back_to_preferred_replicas_in_sync(bench: Any) -> None:
     assert bench.partition("orders").isr == [2, 1]
 
 
-def test_how_often_is_configured(make_bench: Any) -> None:
+def test_task_intervals_are_configurable(make_bench: Any) -> None:
     bench = make_bench(leader_imbalance_check_interval_seconds="7")
     bench.activate()
     assert bench.controller.next_due_ms(has_other_nodes=False) == 7_000
@@ -145,7 +145,7 @@ def test_how_often_is_configured(make_bench: Any) -> None:
     assert never.controller.next_due_ms(has_other_nodes=True) == 300_000
 
 
-def test_an_unclean_leader_is_looked_for_when_it_has_been_allowed(bench: Any) -> None:
+def test_unclean_election_is_retried_after_it_is_enabled(bench: Any) -> None:
     create(bench, "orders", 1, 2)
     create(bench, "careful", 1, 2)
     for broker_id in 2, 1:
@@ -164,7 +164,7 @@ def test_an_unclean_leader_is_looked_for_when_it_has_been_allowed(bench: Any) ->
     assert bench.partition("careful").leader == -1
 
 
-def test_an_empty_record_now_and_then_if_somebody_reads_it(bench: Any) -> None:
+def test_no_op_records_are_written_only_if_there_are_other_nodes(bench: Any) -> None:
     assert bench.controller.next_due_ms(has_other_nodes=True) == 500
     bench.now_ms = 499
     assert not bench.periodic(has_other_nodes=True)

@@ -1,4 +1,4 @@
-"""Reassignments: begun, completed at once where possible, listed, cancelled, refused."""
+"""Tests starting, completing, listing, cancelling and rejecting partition reassignments."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from minikafka.protocol.records.metadata.partition_change_record import Partitio
 from minikafka.server.controller_core.decision import Decision
 
 
-def come_into_sync(bench: Any, topic: str, *replicas: int) -> None:
-    """What the leader reports when a follower has caught up, or has fallen behind."""
+def set_isr(bench: Any, topic: str, *replicas: int) -> None:
+    """Set the partition's ISR to `replicas`, as if its leader had reported the change."""
     record = PartitionChangeRecord(
         partition_id=0, topic_id=bench.image.topics[topic].topic_id, isr=list(replicas)
     )
@@ -35,7 +35,7 @@ def come_into_sync(bench: Any, topic: str, *replicas: int) -> None:
 
 @pytest.fixture
 def bench(make_bench: Any) -> Any:
-    """Three brokers and a topic on the first two."""
+    """Return three brokers and a topic with replicas on the first two."""
     made = make_bench()
     made.activate()
     made.up(1, 2, 3)
@@ -73,7 +73,7 @@ def ongoing(
 ) -> list[tuple[str, int, list[int], list[int], list[int]]]:
     request = ListPartitionReassignmentsRequest(topics=list(asked) or None)
     response = bench.take(bench.decide(request, 0))
-    assert (response.error_code, response.error_message) == (0, None)
+    assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
     return [
         (t.name, p.partition_index, p.replicas, p.adding_replicas, p.removing_replicas)
         for t in response.topics
@@ -81,7 +81,7 @@ def ongoing(
     ]
 
 
-def test_what_is_under_way_is_listed_until_it_is_cancelled(bench: Any) -> None:
+def test_reassignment_is_listed_until_it_is_cancelled(bench: Any) -> None:
     before = len(bench.log)
     known = ListPartitionReassignmentsTopics(name="orders", partition_indexes=[0, 9])
     unknown = ListPartitionReassignmentsTopics(name="nope", partition_indexes=[0])
@@ -97,36 +97,36 @@ def test_what_is_under_way_is_listed_until_it_is_cancelled(bench: Any) -> None:
 
 def test_the_same_replicas_change_nothing(bench: Any) -> None:
     before = len(bench.log)
-    assert reassign(bench, [1, 2]) == (0, None)
+    assert reassign(bench, [1, 2]) == (ErrorCode.NONE, None)
     assert len(bench.log) == before
 
 
-def test_another_order_is_complete_at_once(bench: Any) -> None:
-    assert reassign(bench, [2, 1]) == (0, None)
+def test_reordering_replicas_completes_immediately(bench: Any) -> None:
+    assert reassign(bench, [2, 1]) == (ErrorCode.NONE, None)
     partition = bench.partition("orders")
     assert (partition.replicas, partition.leader) == ([2, 1], 1)
     assert [d.int for d in partition.directories] == [1002, 1001]
     assert not partition.is_reassigning
 
 
-def test_fewer_replicas_are_complete_at_once(bench: Any) -> None:
+def test_removing_replicas_completes_immediately(bench: Any) -> None:
     epoch = bench.partition("orders").leader_epoch
-    assert reassign(bench, [2]) == (0, None)
+    assert reassign(bench, [2]) == (ErrorCode.NONE, None)
     partition = bench.partition("orders")
     assert (partition.replicas, partition.isr, partition.leader) == ([2], [2], 2)
     assert partition.leader_epoch == epoch + 1
     assert not partition.is_reassigning
 
 
-def test_who_is_dropped_without_having_led_learns_by_the_epoch(bench: Any) -> None:
+def test_removing_a_follower_bumps_the_leader_epoch(bench: Any) -> None:
     epoch = bench.partition("orders").leader_epoch
-    assert reassign(bench, [1]) == (0, None)
+    assert reassign(bench, [1]) == (ErrorCode.NONE, None)
     partition = bench.partition("orders")
     assert (partition.replicas, partition.leader, partition.leader_epoch) == ([1], 1, epoch + 1)
 
 
 def test_a_new_replica_is_added_first(bench: Any) -> None:
-    assert reassign(bench, [3, 1]) == (0, None)
+    assert reassign(bench, [3, 1]) == (ErrorCode.NONE, None)
     partition = bench.partition("orders")
     assert partition.replicas == [3, 1, 2]
     assert (partition.adding_replicas, partition.removing_replicas) == ([3], [2])
@@ -134,58 +134,82 @@ def test_a_new_replica_is_added_first(bench: Any) -> None:
     assert [d.int for d in partition.directories] == [1003, 1001, 1002]
 
 
-def test_what_has_begun_can_be_cancelled(bench: Any) -> None:
+def test_reassignment_can_be_cancelled(bench: Any) -> None:
     reassign(bench, [3, 1])
-    assert reassign(bench, None) == (0, None)
+    assert reassign(bench, None) == (ErrorCode.NONE, None)
     partition = bench.partition("orders")
     assert sorted(partition.replicas) == [1, 2]
     assert not partition.is_reassigning
     assert reassign(bench, None) == (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, None)
 
 
-def test_cancelling_loses_no_records(bench: Any) -> None:
+def test_cancellation_that_would_lose_records_is_rejected(bench: Any) -> None:
     reassign(bench, [3])
-    come_into_sync(bench, "orders", 3)
+    set_isr(bench, "orders", 3)
     code, text = reassign(bench, None)
     assert code == ErrorCode.INVALID_REPLICA_ASSIGNMENT
     assert text is not None
     assert "unclean leader election" in text
 
 
-def test_the_replication_factor_may_be_fixed(bench: Any) -> None:
+def test_replication_factor_change_can_be_disallowed(bench: Any) -> None:
     fixed: dict[str, Any] = {"allow_replication_factor_change": False}
     assert reassign(bench, [1, 2, 3], **fixed) == (
         ErrorCode.INVALID_REPLICATION_FACTOR,
         "The replication factor is changed from 2 to 3",
     )
-    assert reassign(bench, [1, 3], **fixed) == (0, None)
-    assert reassign(bench, [3, 2], **fixed) == (0, None)
+    assert reassign(bench, [1, 3], **fixed) == (ErrorCode.NONE, None)
+    assert reassign(bench, [3, 2], **fixed) == (ErrorCode.NONE, None)
 
 
 @pytest.mark.parametrize(
     ("replicas", "topic", "index", "code", "text"),
     [
-        ([1], "nope", 0, 3, "Unable to find a topic named nope."),
-        (None, "nope", 0, 3, "Unable to find a topic named nope."),
-        ([1], "orders", 7, 3, "Unable to find partition orders:7."),
-        ([], "orders", 0, 39, "The manual partition assignment includes an empty replica list."),
+        (
+            [1],
+            "nope",
+            0,
+            ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+            "Unable to find a topic named nope.",
+        ),
+        (
+            None,
+            "nope",
+            0,
+            ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+            "Unable to find a topic named nope.",
+        ),
+        (
+            [1],
+            "orders",
+            7,
+            ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+            "Unable to find partition orders:7.",
+        ),
+        (
+            [],
+            "orders",
+            0,
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+            "The manual partition assignment includes an empty replica list.",
+        ),
         (
             [1, 1],
             "orders",
             0,
-            39,
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "The manual partition assignment includes the broker 1 more than once.",
         ),
         (
             [9],
             "orders",
             0,
-            39,
+            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             "The manual partition assignment includes broker 9, but no such broker is registered.",
         ),
     ],
 )
-def test_mistakes_are_told(
+def test_invalid_reassignment_is_rejected(
     bench: Any, replicas: list[int] | None, topic: str, index: int, code: int, text: str
 ) -> None:
     before = len(bench.log)
@@ -193,6 +217,6 @@ def test_mistakes_are_told(
     assert len(bench.log) == before
 
 
-def test_a_request_for_nothing_is_answered_with_nothing(bench: Any) -> None:
+def test_empty_request_gets_an_empty_response(bench: Any) -> None:
     response = bench.decide(AlterPartitionReassignmentsRequest(), 1).response
-    assert (response.error_code, response.responses) == (0, [])
+    assert (response.error_code, response.responses) == (ErrorCode.NONE, [])

@@ -1,9 +1,10 @@
-"""A controller that goes back to what is committed, and what it must not share with it."""
+"""Tests that a controller can revert to an independent copy of the committed metadata."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.records.metadata.begin_transaction_record import BeginTransactionRecord
 from minikafka.protocol.records.metadata.topic_record import TopicRecord
@@ -12,7 +13,7 @@ from minikafka.server.metadata.snapshot import snapshot_records
 
 
 def committed(bench: Any) -> MetadataLoader:
-    """What another reader of the same log has so far."""
+    """Return a separate loader that has replayed the bench's log so far."""
     loader = MetadataLoader(type(bench.image)())
     loader.replay_batch(bench.log, last_offset=len(bench.log) - 1, epoch=1, wall_ms=1)
     return loader
@@ -25,7 +26,7 @@ def create_topic(bench: Any, name: str) -> Any:
     return result
 
 
-def test_what_was_not_committed_is_forgotten(bench: Any) -> None:
+def test_reload_discards_uncommitted_changes(bench: Any) -> None:
     create_topic(bench, "kept.topic")
     before = committed(bench)
     create_topic(bench, "lost.topic")
@@ -34,13 +35,13 @@ def test_what_was_not_committed_is_forgotten(bench: Any) -> None:
     assert list(bench.image.topics) == ["kept.topic"]
     assert bench.image.brokers[1].is_active
     assert bench.image.offset == before.image.offset
-    assert create_topic(bench, "lost_topic").error_code == 0
+    assert create_topic(bench, "lost_topic").error_code == ErrorCode.NONE
     assert create_topic(bench, "kept_topic").error_message == (
         "Topic 'kept_topic' collides with existing topic: kept.topic"
     )
 
 
-def test_the_two_share_nothing_that_changes(bench: Any) -> None:
+def test_reloaded_image_shares_no_mutable_state(bench: Any) -> None:
     create_topic(bench, "t")
     shared = committed(bench)
     as_it_was = list(map(repr, snapshot_records(shared.image)))
@@ -53,7 +54,7 @@ def test_the_two_share_nothing_that_changes(bench: Any) -> None:
     assert list(map(repr, snapshot_records(shared.image))) == as_it_was
 
 
-def test_an_open_transaction_goes_with_it(bench: Any) -> None:
+def test_reload_keeps_an_open_transaction(bench: Any) -> None:
     other = committed(bench)
     topic = TopicRecord(name="held", topic_id=bench.controller.state.new_uuid())
     last_offset = other.image.offset + 2

@@ -37,17 +37,17 @@ def alter(bench: Any, *changes: Any) -> dict[str, tuple[int, str | None]]:
     return {result.user: (result.error_code, result.error_message) for result in response.results}
 
 
-def test_the_keys_are_those_of_the_rfc(bench: Any) -> None:
-    """The exchange of RFC 7677 proves the same password: user, pencil, 4096 rounds."""
+def test_stored_keys_match_the_rfc_example(bench: Any) -> None:
+    """The stored keys must verify the example exchange in RFC 7677 (user, pencil, 4096 rounds)."""
     salt = base64.b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
     salted = hashlib.pbkdf2_hmac("sha256", b"pencil", salt, 4096)
     changed = alter(bench, setting("user", salt=salt, salted_password=salted))
-    assert changed == {"user": (0, None)}
+    assert changed == {"user": (ErrorCode.NONE, None)}
     stored = bench.image.scram_credentials["user", SHA_256]
     assert stored.salt == salt
     assert stored.iterations == 4096
     assert salted not in (stored.stored_key, stored.server_key)
-    # Of the RFC's own exchange: the client's proof opens with this stored key …
+    # The client proof in the RFC's example must match the stored key.
     said = (
         b"n=user,r=rOprNGfwEbeRWgbNEkqO,"
         b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,"
@@ -57,13 +57,13 @@ def test_the_keys_are_those_of_the_rfc(bench: Any) -> None:
     proof = base64.b64decode("dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=")
     client_key = bytes(a ^ b for a, b in zip(proof, signature, strict=True))
     assert hashlib.sha256(client_key).digest() == stored.stored_key
-    # … and the server signs with this server key.
+    # The server signature in the example must match the server key.
     signed = base64.b64encode(hmac_sha256(stored.server_key, said))
     assert signed == b"6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
 
 
 def hmac_sha256(key: bytes, data: bytes) -> bytes:
-    """HMAC from its definition (RFC 2104)."""
+    """Compute an HMAC directly from its definition in RFC 2104."""
     padded = key.ljust(64, b"\0")
     inner = hashlib.sha256(bytes(b ^ 0x36 for b in padded) + data).digest()
     return hashlib.sha256(bytes(b ^ 0x5C for b in padded) + inner).digest()
@@ -79,30 +79,45 @@ def test_credentials_are_replaced_and_deleted_by_mechanism(bench: Any) -> None:
         ("al", SHA_512): 16384,
     }
     assert len(credentials["al", SHA_512].stored_key) == 64
-    assert alter(bench, deleting("al")) == {"al": (0, None)}
+    assert alter(bench, deleting("al")) == {"al": (ErrorCode.NONE, None)}
     assert list(credentials) == [("al", SHA_512)]
 
 
 @pytest.mark.parametrize(
     ("change", "code", "text"),
     [
-        (setting("x", iterations=4095), 93, "Too few iterations"),
-        (setting("x", iterations=16385), 93, "Too many iterations"),
-        (setting("x", 3), 33, "Unknown SCRAM mechanism"),
-        (setting("x", 0, iterations=1), 33, "Unknown SCRAM mechanism"),
-        (setting("", 9), 93, "Username must not be empty"),
-        (setting("x", salted_password=b""), 93, "The salted password must not be empty"),
-        (deleting(""), 93, "Username must not be empty"),
-        (deleting("x", 3), 33, "Unknown SCRAM mechanism"),
-        (deleting("x"), 91, "Attempt to delete a user credential that does not exist"),
+        (setting("x", iterations=4095), ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too few iterations"),
+        (setting("x", iterations=16385), ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too many iterations"),
+        (setting("x", 3), ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"),
+        (
+            setting("x", 0, iterations=1),
+            ErrorCode.UNSUPPORTED_SASL_MECHANISM,
+            "Unknown SCRAM mechanism",
+        ),
+        (setting("", 9), ErrorCode.UNACCEPTABLE_CREDENTIAL, "Username must not be empty"),
+        (
+            setting("x", salted_password=b""),
+            ErrorCode.UNACCEPTABLE_CREDENTIAL,
+            "The salted password must not be empty",
+        ),
+        (deleting(""), ErrorCode.UNACCEPTABLE_CREDENTIAL, "Username must not be empty"),
+        (deleting("x", 3), ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"),
+        (
+            deleting("x"),
+            ErrorCode.RESOURCE_NOT_FOUND,
+            "Attempt to delete a user credential that does not exist",
+        ),
     ],
 )
-def test_mistakes_are_told(bench: Any, change: Any, code: int, text: str) -> None:
-    assert alter(bench, change, setting("other")) == {change.name: (code, text), "other": (0, None)}
+def test_invalid_change_is_rejected(bench: Any, change: Any, code: int, text: str) -> None:
+    assert alter(bench, change, setting("other")) == {
+        change.name: (code, text),
+        "other": (ErrorCode.NONE, None),
+    }
     assert list(bench.image.scram_credentials) == [("other", SHA_256)]
 
 
-def test_a_user_changes_once(bench: Any) -> None:
+def test_user_can_be_changed_only_once_per_request(bench: Any) -> None:
     twice = {
         "al": (
             ErrorCode.DUPLICATE_RESOURCE,
@@ -114,7 +129,7 @@ def test_a_user_changes_once(bench: Any) -> None:
     assert bench.image.scram_credentials == {}
 
 
-def test_an_old_metadata_version_cannot_keep_them(bench: Any) -> None:
+def test_old_metadata_version_rejects_scram_credentials(bench: Any) -> None:
     bench.image.features["metadata.version"] = 10
     with pytest.raises(KafkaError) as refused:
         alter(bench, setting("al"))

@@ -1,4 +1,4 @@
-"""UnregisterBroker: forgotten, out of every ISR, until a new process registers."""
+"""Tests UnregisterBroker, which removes a broker from the metadata and from every ISR."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from minikafka.protocol.messages.unregister_broker import UnregisterBrokerReques
 
 def unregister(bench: Any, broker_id: int) -> None:
     request = UnregisterBrokerRequest(broker_id=broker_id)
-    assert bench.take(bench.decide(request, 0)).error_code == 0
+    assert bench.take(bench.decide(request, 0)).error_code == ErrorCode.NONE
 
 
 def create(bench: Any, name: str, *replicas: int) -> None:
@@ -29,7 +29,7 @@ def create(bench: Any, name: str, *replicas: int) -> None:
     bench.take(bench.decide(CreateTopicsRequest(topics=[topic])))
 
 
-def test_its_leaderships_move_to_others(bench: Any) -> None:
+def test_leaderships_move_to_other_brokers(bench: Any) -> None:
     bench.up(2)
     create(bench, "orders", 2, 1)
     unregister(bench, 2)
@@ -38,7 +38,7 @@ def test_its_leaderships_move_to_others(bench: Any) -> None:
     assert (partition.leader, partition.isr, partition.replicas) == (1, [1], [2, 1])
 
 
-def test_its_heartbeats_are_refused_until_it_starts_again(bench: Any) -> None:
+def test_heartbeats_are_rejected_until_the_broker_registers_again(bench: Any) -> None:
     create(bench, "orders", 1)
     epoch = bench.image.brokers[1].epoch
     unregister(bench, 1)
@@ -50,7 +50,7 @@ def test_its_heartbeats_are_refused_until_it_starts_again(bench: Any) -> None:
     assert bench.partition("orders").leader == 1
 
 
-def test_an_unknown_broker_is_told(bench: Any) -> None:
+def test_unknown_broker_is_rejected(bench: Any) -> None:
     with pytest.raises(KafkaError) as refused:
         unregister(bench, 55)
     assert refused.value.code is ErrorCode.BROKER_ID_NOT_REGISTERED

@@ -1,4 +1,4 @@
-"""Administrators' commands to the controller: committed, published, in time."""
+"""Tests that administrative commands are committed and published, and honor their timeouts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from minikafka.protocol.messages.update_features import FeatureUpdateKey, Update
 ELR = "eligible.leader.replicas.version"
 
 
-async def test_what_is_answered_stands_in_this_brokers_image(make_node: Any) -> None:
+async def test_change_is_in_the_local_image_when_the_response_arrives(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     entry = AlterClientQuotasRequestEntryData(
@@ -35,7 +35,7 @@ async def test_what_is_answered_stands_in_this_brokers_image(make_node: Any) -> 
     assert node.quorum.image.client_quotas == {(("user", "u"),): {"producer_byte_rate": 1000.0}}
 
 
-async def test_updates_of_features_and_lists_of_reassignments_have_all_the_time(
+async def test_feature_updates_and_reassignment_lists_ignore_the_timeout(
     make_node: Any,
 ) -> None:
     node = await make_node()
@@ -48,7 +48,7 @@ async def test_updates_of_features_and_lists_of_reassignments_have_all_the_time(
     await node.host.handle(request, 2, None)
     assert ELR not in node.quorum.image.features
     listed = await node.host.handle(ListPartitionReassignmentsRequest(timeout_ms=0), 0, None)
-    assert listed.error_code == 0
+    assert listed.error_code == ErrorCode.NONE
 
 
 async def test_an_unregistered_broker_is_refused_until_it_registers(make_node: Any) -> None:

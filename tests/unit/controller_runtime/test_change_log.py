@@ -1,4 +1,4 @@
-"""What the active controller logs of its changes."""
+"""Tests the log lines that the active controller writes for metadata changes."""
 
 from __future__ import annotations
 
@@ -28,9 +28,7 @@ async def node(make_node: Any, caplog: pytest.LogCaptureFixture) -> Any:
     return made
 
 
-async def test_secrets_are_changed_and_not_told(
-    node: Any, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_secrets_are_not_logged(node: Any, caplog: pytest.LogCaptureFixture) -> None:
     values = {"listener.name.a.ssl.key.password": "secret", "x.y": "secret", "max.connections": "9"}
     changes = [configs.AlterableConfig(name=key, value=value) for key, value in values.items()]
     resource = configs.AlterConfigsResource(resource_type=4, resource_name="1", configs=changes)
@@ -48,7 +46,9 @@ async def test_secrets_are_changed_and_not_told(
     assert "secret" not in "".join(caplog.messages)
 
 
-async def test_rights_come_and_go(node: Any, caplog: pytest.LogCaptureFixture) -> None:
+async def test_acl_creation_and_deletion_are_logged(
+    node: Any, caplog: pytest.LogCaptureFixture
+) -> None:
     acl = create_acls.AclCreation(
         resource_type=2,
         resource_name="orders",
@@ -76,7 +76,7 @@ async def test_rights_come_and_go(node: Any, caplog: pytest.LogCaptureFixture) -
     ]
 
 
-async def test_many_partitions_that_lose_their_leader_take_few_lines(
+async def test_large_leadership_change_is_summarized(
     node: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     await node.create("t", 500)

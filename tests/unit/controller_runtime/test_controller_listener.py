@@ -1,4 +1,4 @@
-"""The controller's listener: what it advertises it answers, active or not; envelopes."""
+"""Tests that the controller listener serves all advertised APIs, and tests Envelope requests."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER, served_apis
 PRINCIPAL = b"\0\0" + encode(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0)
 ADDRESS = bytes((192, 0, 2, 1))
 
-ACLS = {ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS}  # nobody decides them
+ACLS = {ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS}  # These need an authorizer.
 CASES = [
     (key, version)
     for key, (lowest, highest) in served_apis(controller=True).items()
-    if key is not ApiKey.DESCRIBE_ACLS  # its defaults are no filter, which closes the connection
+    # Its default fields are an invalid filter, which closes the connection.
+    if key is not ApiKey.DESCRIBE_ACLS
     for version in range(lowest, highest + 1)
 ]
-# Decided by who leads, so that others say so.
+# Only the active controller decides these APIs, so other controllers return NOT_CONTROLLER.
 DECIDED = FORWARDED.intersection(SERVED_BY_CONTROLLER) - ACLS
 
 
@@ -43,7 +44,7 @@ async def stage(make_node: Any) -> AsyncIterator[ControllerStage]:
 
 
 @pytest.mark.parametrize(("key", "version"), CASES)
-async def test_a_request_of_defaults_is_answered(
+async def test_request_with_default_fields_gets_a_response(
     stage: ControllerStage, key: ApiKey, version: int
 ) -> None:
     channel = await stage.connect()
@@ -62,7 +63,9 @@ async def test_a_request_of_defaults_is_answered(
         ApiKey.ASSIGN_REPLICAS_TO_DIRS,
     ],
 )
-async def test_a_controller_that_is_not_active_says_so(stage: ControllerStage, key: ApiKey) -> None:
+async def test_inactive_controller_returns_not_controller(
+    stage: ControllerStage, key: ApiKey
+) -> None:
     await stage.node.quorum.stop()
     channel = await stage.connect()
     answer: Any = await channel.call(request_class(key)(), response_class(key), 30)
@@ -86,10 +89,10 @@ async def envelope(stage: ControllerStage, data: bytes, **fields: Any) -> Envelo
     return await channel.call(request, EnvelopeResponse, 30)
 
 
-async def test_the_answer_inside_is_the_one_to_the_request_inside(stage: ControllerStage) -> None:
+async def test_envelope_contains_the_response_to_the_inner_request(stage: ControllerStage) -> None:
     body = encode(DeleteTopicsRequest(timeout_ms=1000), 6)
     answer = await envelope(stage, enclosed(ApiKey.DELETE_TOPICS, 6, body))
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     assert answer.response_data is not None
     assert bytes(answer.response_data[:5]) == bytes((0, 0, 0, 5, 0)), "correlation id and no tags"
     inside, end = decode(response_class(ApiKey.DELETE_TOPICS), 6, answer.response_data, 5)
@@ -98,14 +101,14 @@ async def test_the_answer_inside_is_the_one_to_the_request_inside(stage: Control
 
 
 @pytest.mark.parametrize("key", sorted(DECIDED))
-async def test_an_envelope_never_hides_that_somebody_else_leads(
+async def test_envelope_to_an_inactive_controller_returns_not_controller(
     stage: ControllerStage, key: ApiKey
 ) -> None:
     await stage.node.quorum.stop()
     version = served_apis(controller=True)[key][1]
     request: Any = request_class(key)()
     if key in (ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER):
-        request.cluster_id = None  # another cluster's would be refused as such
+        request.cluster_id = None  # A wrong cluster id would cause a different error.
     answer = await envelope(stage, enclosed(key, version, encode(request, version)))
     assert (answer.error_code, answer.response_data) == (ErrorCode.NOT_CONTROLLER, None)
 
@@ -137,7 +140,7 @@ async def test_a_bad_envelope_is_refused(
         (3, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE),
     ],
 )
-async def test_controllers_describe_controllers(
+async def test_describe_cluster_accepts_only_the_controller_endpoint_type(
     stage: ControllerStage, endpoint_type: int, error: ErrorCode
 ) -> None:
     channel = await stage.connect()
@@ -148,7 +151,7 @@ async def test_controllers_describe_controllers(
         assert (answer.controller_id, answer.cluster_id) == (1, stage.node.storage.cluster_id)
 
 
-async def test_who_knows_of_no_endpoint_types_is_told_of_none(stage: ControllerStage) -> None:
+async def test_describe_cluster_version_0_is_rejected(stage: ControllerStage) -> None:
     channel = await stage.connect()
     answer = await channel.call_version(DescribeClusterRequest(), DescribeClusterResponse, 0, 30)
     assert answer.error_code == ErrorCode.INVALID_REQUEST

@@ -1,4 +1,4 @@
-"""What a foreign node hears from the controllers' listener, measured with Apache Kafka 4.3."""
+"""Tests the controller listener's responses to unknown nodes, as measured on Apache Kafka 4.3."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -28,7 +28,7 @@ from minikafka.protocol.messages.remove_raft_voter import (
 )
 
 METADATA_ID = UUID(int=1)
-STRANGER = UUID("5f4b3f2e-8a57-4ff8-9d5b-0a1b2c3d4e5f")
+UNKNOWN_DIRECTORY = UUID("5f4b3f2e-8a57-4ff8-9d5b-0a1b2c3d4e5f")
 ELSEWHERE = "XXXXXXXXXXXXXXXXXXXXXX"
 
 
@@ -49,7 +49,7 @@ def fetch(
         last_fetched_epoch=last_epoch,
         log_start_offset=-1,
         partition_max_bytes=1 << 20,
-        replica_directory_id=STRANGER,
+        replica_directory_id=UNKNOWN_DIRECTORY,
     )
     who = {"replica_state": ReplicaState(replica_id=77)} if version >= 15 else {"replica_id": 77}
     fields = who | fields
@@ -69,7 +69,7 @@ def fetch(
         (None, 0, 0, ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_a_fetch_that_is_refused_tells_no_high_watermark(
+async def test_rejected_fetch_has_no_high_watermark(
     stage: ControllerStage,
     version: int,
     epochs_on: int | None,
@@ -87,7 +87,7 @@ async def test_a_fetch_that_is_refused_tells_no_high_watermark(
     assert data.current_leader.leader_epoch == raft.epoch
 
 
-async def test_a_consumer_of_metadata_is_no_observer(stage: ControllerStage) -> None:
+async def test_metadata_consumer_is_not_listed_as_an_observer(stage: ControllerStage) -> None:
     channel = await stage.connect()
     epoch = stage.node.quorum.node.epoch
     for fields in ({}, {"replica_state": None}):
@@ -103,7 +103,7 @@ async def test_a_consumer_of_metadata_is_no_observer(stage: ControllerStage) -> 
     assert [observer.replica_id for observer in partition.observers] == [77]
 
 
-async def test_versions_that_name_topics_are_refused(stage: ControllerStage) -> None:
+async def test_fetch_versions_with_topic_names_are_rejected(stage: ControllerStage) -> None:
     channel = await stage.connect()
     request = fetch(12, stage.node.quorum.node.epoch)
     answer = await channel.call_version(request, FetchResponse, 12, 30)
@@ -117,10 +117,10 @@ async def test_versions_that_name_topics_are_refused(stage: ControllerStage) -> 
         (RemoveRaftVoterRequest, RemoveRaftVoterResponse),
     ],
 )
-async def test_who_changes_another_clusters_voters_is_told_both_ids(
+async def test_voter_change_for_another_cluster_reports_both_ids(
     stage: ControllerStage, request_class: Any, response_class: Any
 ) -> None:
-    request = request_class(cluster_id=ELSEWHERE, voter_id=77, voter_directory_id=STRANGER)
+    request = request_class(cluster_id=ELSEWHERE, voter_id=77, voter_directory_id=UNKNOWN_DIRECTORY)
     answer = await (await stage.connect()).call(request, response_class, 30)
     own = stage.node.storage.cluster_id
     text = f'The given id "{ELSEWHERE}" doesn\'t match the cluster id "{own}"'

@@ -1,4 +1,4 @@
-"""Who is gone, and who only seems so: told from what a broker's listener does."""
+"""Tests how the controller detects dead brokers from the behavior of their listeners."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from minikafka.sim.loop import simulation
 
 
 class Listener:
-    """A broker as far as it is watched: it accepts, it closes, it refuses."""
+    """A fake broker listener that can accept, close and refuse connections."""
 
     def __init__(self) -> None:
         self.port = 0
@@ -63,7 +63,7 @@ async def listener() -> AsyncIterator[Listener]:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-async def test_a_process_that_has_ended_is_gone(
+async def test_broker_that_refuses_connections_is_dead(
     scope: Scope, listener: Listener, host: str
 ) -> None:
     watched = Watched(scope, host)
@@ -76,9 +76,7 @@ async def test_a_process_that_has_ended_is_gone(
     assert watched.liveness.dead_brokers == {1: 7}
 
 
-async def test_who_only_closes_an_idle_connection_is_reached_again(
-    scope: Scope, listener: Listener
-) -> None:
+async def test_closed_idle_connection_is_reopened(scope: Scope, listener: Listener) -> None:
     watched = Watched(scope)
     watched.register(7, listener.port)
     async with asyncio.timeout(30):
@@ -100,8 +98,8 @@ async def test_one_refusal_is_not_enough(scope: Scope, listener: Listener) -> No
     assert watched.news.empty()
 
 
-def test_an_endpoint_that_was_never_reached_says_nothing() -> None:
-    """Perhaps it can be reached by brokers and clients only."""
+def test_broker_that_was_never_reached_is_not_declared_dead() -> None:
+    """The endpoint may be reachable only by brokers and clients."""
 
     async def watch() -> None:
         scope = Scope("watching", lambda _, error: None)
@@ -113,11 +111,13 @@ def test_an_endpoint_that_was_never_reached_says_nothing() -> None:
         await scope.close()
 
     with simulation(1) as loop:
-        loop.machine("broker")  # it is up, and nobody listens
+        loop.machine("broker")  # The machine is up, but nothing listens on it.
         loop.run_until_complete(loop.machine("controller").start(watch))
 
 
-async def test_a_new_incarnation_begins_unreached(scope: Scope, listener: Listener) -> None:
+async def test_new_incarnation_is_no_longer_considered_dead(
+    scope: Scope, listener: Listener
+) -> None:
     watched = Watched(scope)
     watched.register(7, listener.port)
     contact = await listener.contacts.get()
@@ -125,7 +125,7 @@ async def test_a_new_incarnation_begins_unreached(scope: Scope, listener: Listen
     contact.close()
     async with asyncio.timeout(30):
         await watched.news.get()
-    watched.publish()  # fenced, say: the same incarnation is not watched again
+    watched.publish()  # A change to the same incarnation does not reset its state.
     assert watched.liveness.dead_brokers == {1: 7}
     await listener.up()
     watched.register(9, listener.port)
@@ -134,8 +134,8 @@ async def test_a_new_incarnation_begins_unreached(scope: Scope, listener: Listen
         await listener.contacts.get()
 
 
-async def test_who_is_registered_at_the_start_is_watched(scope: Scope, listener: Listener) -> None:
-    """A node that starts with a snapshot is told of changes since, and of nothing before."""
+async def test_brokers_in_the_initial_image_are_monitored(scope: Scope, listener: Listener) -> None:
+    """A node that starts from a snapshot gets no delta for the brokers in that snapshot."""
     watched = Watched(scope)
     watched.show(7, listener.port)
     watched.liveness.begin(watched.image)
@@ -143,9 +143,7 @@ async def test_who_is_registered_at_the_start_is_watched(scope: Scope, listener:
         await listener.contacts.get()
 
 
-async def test_a_broker_that_is_unregistered_is_not_watched(
-    scope: Scope, listener: Listener
-) -> None:
+async def test_unregistered_broker_is_no_longer_monitored(scope: Scope, listener: Listener) -> None:
     watched = Watched(scope)
     watched.register(7, listener.port)
     await listener.contacts.get()

@@ -1,4 +1,4 @@
-"""Asking a controller that is in another process, and finding it again when it moves."""
+"""Tests requests to a controller in another process, including controller failover."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def stage(make_node: Any) -> AsyncIterator[ControllerStage]:
 @pytest.mark.parametrize(
     "client_host", [None, CLIENT.host, "::1", "::ffff:192.0.2.9", "fe80::1%lo"]
 )
-async def test_a_topic_is_created_from_elsewhere(
+async def test_topic_is_created_through_a_remote_controller(
     stage: ControllerStage, client_host: str | None
 ) -> None:
     stage.known.learn(1, stage.port)
@@ -55,7 +55,7 @@ async def test_a_topic_is_created_from_elsewhere(
     assert "orders" in stage.node.quorum.image.topics
 
 
-async def test_the_quorum_is_described_from_elsewhere(stage: ControllerStage) -> None:
+async def test_quorum_is_described_through_a_remote_controller(stage: ControllerStage) -> None:
     stage.known.learn(1, stage.port)
     partition = DescribeQuorumRequestPartitionData(partition_index=0)
     topic = DescribeQuorumRequestTopicData(topic_name="__cluster_metadata", partitions=[partition])
@@ -65,7 +65,7 @@ async def test_the_quorum_is_described_from_elsewhere(stage: ControllerStage) ->
     assert answer.topics[0].partitions[0].leader_id == 1
 
 
-async def test_a_refusal_is_raised_as_if_it_were_decided_here(stage: ControllerStage) -> None:
+async def test_remote_error_is_raised_like_a_local_error(stage: ControllerStage) -> None:
     stage.known.learn(1, stage.port)
     request = AllocateProducerIdsRequest(broker_id=1, broker_epoch=77)
     with pytest.raises(KafkaError) as refused:
@@ -73,19 +73,19 @@ async def test_a_refusal_is_raised_as_if_it_were_decided_here(stage: ControllerS
     assert refused.value.code is ErrorCode.STALE_BROKER_EPOCH
 
 
-async def test_who_asks_before_there_is_a_controller_waits_for_it(stage: ControllerStage) -> None:
+async def test_request_waits_for_an_active_controller(stage: ControllerStage) -> None:
     asked = asyncio.ensure_future(stage.to_controller.handle(creation("orders"), 7, "c", CLIENT))
     await yield_to_loop()
     assert not asked.done()
     stage.known.learn(1, stage.port)
     answer: Any = await asked
-    assert answer.topics[0].error_code == 0
+    assert answer.topics[0].error_code == ErrorCode.NONE
 
 
-async def test_what_is_in_flight_when_the_controller_moves_is_asked_again(
+async def test_request_in_flight_is_resent_after_a_failover(
     stage: ControllerStage,
 ) -> None:
-    """The first answer never comes: it is not waited for once somebody else leads."""
+    """After a leader change, the channel stops waiting for the first response."""
     stage.known.learn(1, stage.port)
     stage.node.disk.flush_asked.clear()
     stage.node.disk.let_flush.clear()
@@ -97,10 +97,10 @@ async def test_what_is_in_flight_when_the_controller_moves_is_asked_again(
     assert answer.topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
 
 
-async def test_a_controller_that_died_before_it_took_the_connection_is_not_waited_for(
+async def test_failover_abandons_a_connection_to_an_unresponsive_controller(
     stage: ControllerStage,
 ) -> None:
-    """As one whose machine has lost its power: it neither answers nor refuses."""
+    """The old controller neither responds nor refuses connections, as after a power failure."""
     reached, release = asyncio.Event(), asyncio.Event()
 
     async def say_nothing(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -116,10 +116,10 @@ async def test_a_controller_that_died_before_it_took_the_connection_is_not_waite
         stage.known.learn(1, stage.port)
         answer: Any = await asked
         release.set()
-    assert answer.topics[0].error_code == 0
+    assert answer.topics[0].error_code == ErrorCode.NONE
 
 
-async def test_a_controller_that_is_not_active_is_asked_until_the_time_is_over(
+async def test_request_to_an_inactive_controller_times_out(
     stage: ControllerStage,
 ) -> None:
     await stage.node.quorum.stop()
@@ -130,13 +130,13 @@ async def test_a_controller_that_is_not_active_is_asked_until_the_time_is_over(
         assert over.value.code is ErrorCode.REQUEST_TIMED_OUT
 
 
-async def test_without_any_controller_the_time_is_over_as_well(stage: ControllerStage) -> None:
+async def test_request_times_out_without_a_controller(stage: ControllerStage) -> None:
     with pytest.raises(KafkaError) as over:
         await stage.to_controller.handle(creation("orders", timeout_ms=100), 7, "c", CLIENT)
     assert over.value.code is ErrorCode.REQUEST_TIMED_OUT
 
 
-async def test_who_waits_when_the_node_stops_is_told(stage: ControllerStage) -> None:
+async def test_pending_request_fails_when_the_node_stops(stage: ControllerStage) -> None:
     asked = asyncio.ensure_future(stage.to_controller.handle(creation("orders"), 7, "c", CLIENT))
     await yield_to_loop()
     stage.to_controller.close()

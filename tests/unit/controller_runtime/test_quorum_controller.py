@@ -1,4 +1,4 @@
-"""The active controller: answers in time, in order, and only for what will stay."""
+"""Tests that the active controller responds in order, in time, and only after the commit."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 from minikafka.server.controller_runtime.quorum_controller import RECORDS_PER_BATCH
 
 
-async def test_an_answer_comes_when_this_broker_has_it(make_node: Any) -> None:
+async def test_response_is_sent_after_the_local_image_is_updated(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     result = await node.create("orders", 3)
-    assert result.error_code == 0
+    assert result.error_code == ErrorCode.NONE
     topic = node.quorum.image.topics["orders"]
     assert topic.topic_id == result.topic_id
     assert topic.partitions[2].leader == 1
 
 
-async def test_each_command_sees_what_the_one_before_appended(make_node: Any) -> None:
+async def test_each_command_sees_the_records_of_earlier_commands(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     first, second = await asyncio.gather(node.create("orders"), node.create("orders"))
-    assert (first.error_code, second.error_code) == (0, ErrorCode.TOPIC_ALREADY_EXISTS)
+    assert (first.error_code, second.error_code) == (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
 
 
-async def test_a_refusal_waits_for_what_it_refers_to(make_node: Any) -> None:
-    """ "Exists already" must not be heard before it is sure that the topic stays."""
+async def test_error_response_waits_for_earlier_records_to_commit(make_node: Any) -> None:
+    """The client must not get `TOPIC_ALREADY_EXISTS` before the topic's creation is committed."""
     node = await make_node()
     await node.register()
     node.disk.let_flush.clear()
@@ -57,7 +57,7 @@ async def test_a_refusal_waits_for_what_it_refers_to(make_node: Any) -> None:
     assert first.done()
 
 
-async def test_what_the_disk_has_no_room_for_is_refused_and_leaves_nothing(make_node: Any) -> None:
+async def test_full_disk_rejects_the_request_without_side_effects(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     end_offset = node.quorum.log_end_offset
@@ -66,14 +66,14 @@ async def test_what_the_disk_has_no_room_for_is_refused_and_leaves_nothing(make_
         with pytest.raises(KafkaError, match="disk space for the metadata log") as refused:
             await node.create("orders")
         assert refused.value.code == ErrorCode.KAFKA_STORAGE_ERROR
-    await node.heartbeat()  # writes nothing, so it needs no room
+    await node.heartbeat()  # A heartbeat writes nothing, so it needs no disk space.
     assert node.quorum.log_end_offset == end_offset
     node.disk.is_full = False
-    assert (await node.create("orders")).error_code == 0
+    assert (await node.create("orders")).error_code == ErrorCode.NONE
     assert list(node.quorum.image.topics) == ["orders"]
 
 
-async def test_a_request_may_time_out_and_still_happen(make_node: Any) -> None:
+async def test_request_can_time_out_and_still_take_effect(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     node.disk.let_flush.clear()
@@ -85,7 +85,7 @@ async def test_a_request_may_time_out_and_still_happen(make_node: Any) -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1])
-async def test_no_time_at_all_is_over_before_anything_is_done(
+async def test_non_positive_timeout_fails_before_any_change(
     make_node: Any, timeout_ms: int
 ) -> None:
     node = await make_node()
@@ -96,11 +96,11 @@ async def test_no_time_at_all_is_over_before_anything_is_done(
     assert "orders" not in node.controller.image.topics
 
 
-async def test_validation_writes_nothing(make_node: Any) -> None:
+async def test_validate_only_writes_nothing(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     before = node.quorum.log_end_offset
-    assert (await node.create("orders", validate_only=True)).error_code == 0
+    assert (await node.create("orders", validate_only=True)).error_code == ErrorCode.NONE
     assert node.quorum.log_end_offset == before
 
 
@@ -140,7 +140,7 @@ async def test_a_refused_request_raises(make_node: Any) -> None:
     assert stale.value.code is ErrorCode.STALE_BROKER_EPOCH
 
 
-async def test_after_the_stop_there_is_no_controller_here(make_node: Any) -> None:
+async def test_stopped_node_returns_not_controller(make_node: Any) -> None:
     node = await make_node()
     await node.stop()
     with pytest.raises(KafkaError) as gone:
@@ -148,7 +148,7 @@ async def test_after_the_stop_there_is_no_controller_here(make_node: Any) -> Non
     assert gone.value.code is ErrorCode.NOT_CONTROLLER
 
 
-async def test_stopping_and_starting_moves_the_leader_epoch_twice(make_node: Any) -> None:
+async def test_restart_bumps_the_leader_epoch_twice(make_node: Any) -> None:
     node = await make_node()
     epoch = await node.register()
     await node.create("orders")
@@ -163,13 +163,13 @@ async def test_stopping_and_starting_moves_the_leader_epoch_twice(make_node: Any
     assert partition.leader_recovery_state == 0
 
 
-async def test_a_start_with_many_partitions_writes_batches_that_others_can_read(
+async def test_restart_with_many_partitions_elects_all_leaders(
     make_node: Any,
 ) -> None:
     node = await make_node()
     await node.register()
     for name in "abc":
-        assert (await node.create(name, RECORDS_PER_BATCH // 2 + 1)).error_code == 0
+        assert (await node.create(name, RECORDS_PER_BATCH // 2 + 1)).error_code == ErrorCode.NONE
     await node.crash()
     again = await make_node()
     await again.register()

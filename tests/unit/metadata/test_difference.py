@@ -1,4 +1,4 @@
-"""The difference of two images tells what the run of records between them tells."""
+"""Tests that comparing two images gives the same delta as tracking the records between them."""
 
 from __future__ import annotations
 
@@ -89,29 +89,29 @@ RUNS = {
 
 
 @pytest.mark.parametrize("run", RUNS.values(), ids=list(RUNS))
-def test_it_tells_what_the_records_tell(run: list[Any]) -> None:
+def test_difference_equals_the_delta_of_the_records(run: list[Any]) -> None:
     before = MetadataImage()
     for one in BEFORE:
         replay_record(before, one)
     after = before.copy()
-    told = MetadataDelta()
+    tracked = MetadataDelta()
     for one in run:
-        told.track(after, one)
+        tracked.track(after, one)
         replay_record(after, one)
     found = difference(before, after)
-    if told.deleted_topics:
-        # A topic takes its configs along; here they are named, and there is nothing left to name.
+    if tracked.deleted_topics:
+        # Only the comparison lists the configs of a deleted topic as changed.
         found.changed_configs.discard((2, "orders"))
     for name in MetadataDelta.__slots__:
-        # Topics have no equality of their own: which they are must do.
+        # Topic images do not support equality, so compare only their names.
         got, expected = (
             [*value] if isinstance(value, dict) else value
-            for value in (getattr(found, name), getattr(told, name))
+            for value in (getattr(found, name), getattr(tracked, name))
         )
         assert got == expected, name
 
 
-def test_an_image_becomes_another() -> None:
+def test_replace_with_copies_the_whole_state() -> None:
     held, other = MetadataImage(), MetadataImage()
     for one in BEFORE:
         replay_record(other, one)

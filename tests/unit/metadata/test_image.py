@@ -1,4 +1,4 @@
-"""What each record does to an image, and what a delta notes about it."""
+"""Tests how each record type changes a metadata image and its delta."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ D1, D2 = UUID(int=201), UUID(int=202)
 
 
 def record(name: str, /, **fields: Any) -> Any:
-    """A record by class name; nested structs as dicts."""
+    """Create a metadata record from its class name and fields."""
     module = import_module(f"minikafka.protocol.records.metadata.{module_name(name)}")
     return getattr(module, name)(**fields)
 
@@ -76,7 +76,7 @@ def topic(name: str = "orders", topic_id: UUID = T1) -> Any:
 
 
 def replayed(*records: Any) -> tuple[MetadataImage, MetadataDelta]:
-    """An image and the delta of the last run: `records` may hold lists, each a run of its own."""
+    """Replay `records` and return the image and the delta. Each nested list starts a new delta."""
     image = MetadataImage()
     delta = MetadataDelta()
     for run in records:
@@ -88,16 +88,16 @@ def replayed(*records: Any) -> tuple[MetadataImage, MetadataDelta]:
     return image, delta
 
 
-def test_every_record_type_that_kafka_has_is_known() -> None:
+def test_every_kafka_record_type_can_be_replayed() -> None:
     assert set(replay._REPLAY_BY_TYPE) == set(METADATA._names)
 
 
-def test_an_unknown_type_is_no_metadata() -> None:
-    class Stranger:
+def test_unknown_record_type_raises_key_error() -> None:
+    class UnknownRecord:
         api_key = 99
 
     with pytest.raises(KeyError):
-        replay_record(MetadataImage(), Stranger())  # type: ignore[arg-type]
+        replay_record(MetadataImage(), UnknownRecord())  # type: ignore[arg-type]
 
 
 def test_a_topic_and_its_partitions() -> None:
@@ -113,7 +113,7 @@ def test_a_topic_and_its_partitions() -> None:
     assert image.partition("nosuch", 0) is None
 
 
-def test_a_change_makes_a_new_partition_and_leaves_the_old_as_it_was() -> None:
+def test_partition_change_does_not_modify_the_old_image() -> None:
     image, _ = replayed(topic(), partition())
     before = image.topics["orders"].partitions[0]
     replay_record(image, record("PartitionChangeRecord", partition_id=0, topic_id=T1, isr=[1]))
@@ -122,7 +122,7 @@ def test_a_change_makes_a_new_partition_and_leaves_the_old_as_it_was() -> None:
     assert (after.isr, after.leader, after.leader_epoch, after.partition_epoch) == ([1], 1, 0, 1)
 
 
-def test_naming_a_leader_begins_an_epoch_even_if_it_is_the_same() -> None:
+def test_setting_the_same_leader_bumps_the_leader_epoch() -> None:
     image, _ = replayed(
         topic(),
         partition(),
@@ -155,7 +155,7 @@ def test_a_reassignment_changes_replicas_and_directories_together() -> None:
     assert found.leader_recovery_state == 1
 
 
-def test_eligible_replicas_are_cleared_by_topic_or_altogether() -> None:
+def test_elr_is_cleared_for_one_topic_or_for_all() -> None:
     eligible = {"eligible_leader_replicas": [3], "last_known_elr": [2]}
     runs = [
         [topic(), partition(**eligible), topic("other", T2), partition(0, T2, **eligible)],
@@ -171,7 +171,7 @@ def test_eligible_replicas_are_cleared_by_topic_or_altogether() -> None:
     assert image.topics["other"].partitions[0].elr == []
 
 
-def test_removing_a_topic_takes_its_configs() -> None:
+def test_removing_a_topic_removes_its_configs() -> None:
     image, delta = replayed(
         [
             topic(),
@@ -192,12 +192,12 @@ def test_removing_a_topic_takes_its_configs() -> None:
     assert not delta.changed_partitions
 
 
-def test_made_and_gone_in_one_run_is_nothing() -> None:
+def test_created_and_deleted_topic_is_absent_from_the_delta() -> None:
     _, delta = replayed([topic(), partition(), record("RemoveTopicRecord", topic_id=T1)])
     assert not delta
 
 
-def test_gone_and_made_again_is_both() -> None:
+def test_recreated_topic_is_both_deleted_and_created_in_the_delta() -> None:
     image, delta = replayed(
         [topic(), partition(0), partition(1)],
         [record("RemoveTopicRecord", topic_id=T1), topic("orders", T2), partition(0, T2)],
@@ -222,7 +222,7 @@ def test_configs_are_set_and_removed() -> None:
     assert image.configs == {}
 
 
-def test_the_life_of_a_broker() -> None:
+def test_broker_lifecycle_records() -> None:
     image, delta = replayed(register())
     broker = image.brokers[1]
     assert (broker.epoch, broker.fenced, broker.is_active) == (10, True, False)
@@ -251,7 +251,7 @@ def test_the_life_of_a_broker() -> None:
     assert image.brokers == {}
 
 
-def test_a_change_for_a_former_epoch_means_that_the_log_is_broken() -> None:
+def test_change_for_an_old_broker_epoch_fails_an_assertion() -> None:
     image, _ = replayed(register(epoch=10))
     with pytest.raises(AssertionError):
         replay_record(image, record("FenceBrokerRecord", id=1, epoch=9))
@@ -290,7 +290,7 @@ def test_quotas_features_producer_ids_and_security() -> None:
     assert image.scram_credentials == image.delegation_tokens == {}
 
 
-def test_no_ops_are_nothing_to_act_upon() -> None:
+def test_no_op_record_gives_an_empty_delta() -> None:
     _, delta = replayed(record("NoOpRecord"))
     assert not delta
 
@@ -302,7 +302,7 @@ def batch(loader: MetadataLoader, *records: Any) -> MetadataDelta:
     return delta
 
 
-def test_a_batch_moves_offset_epoch_and_time() -> None:
+def test_batch_updates_offset_epoch_and_time() -> None:
     loader = MetadataLoader(MetadataImage())
     batch(loader, topic(), partition())
     assert (loader.image.offset, loader.image.epoch, loader.image.wall_ms) == (1, 3, 99)
@@ -311,7 +311,7 @@ def test_a_batch_moves_offset_epoch_and_time() -> None:
     assert loader.image.features == {"kraft.version": 1}
 
 
-def test_a_transaction_is_seen_at_its_end() -> None:
+def test_transaction_is_applied_when_it_ends() -> None:
     loader = MetadataLoader(MetadataImage())
     assert not batch(loader, record("BeginTransactionRecord", name="x"), topic())
     assert loader.transaction_offset == 0
@@ -324,7 +324,7 @@ def test_a_transaction_is_seen_at_its_end() -> None:
     assert loader.transaction_offset == -1
 
 
-def test_an_aborted_transaction_never_was() -> None:
+def test_aborted_transaction_is_discarded() -> None:
     loader = MetadataLoader(MetadataImage())
     batch(loader, record("BeginTransactionRecord"), topic())
     batch(loader, record("AbortTransactionRecord", reason="failover"), topic("kept", T2))
@@ -332,7 +332,7 @@ def test_an_aborted_transaction_never_was() -> None:
     assert loader.transaction_offset == -1
 
 
-def test_a_snapshot_makes_the_image_again() -> None:
+def test_snapshot_records_reproduce_the_image() -> None:
     entity = [struct("ClientQuotaRecord", "EntityData", entity_type="user", entity_name="a")]
     controller = record(
         "RegisterControllerRecord",
@@ -368,7 +368,7 @@ def test_a_snapshot_makes_the_image_again() -> None:
     again, _ = replayed(*records)
     again.features["kraft.version"] = 1
     for slot in ("topics", "brokers", "controllers"):
-        # Their values have no equality of their own: compare what they would be written as.
+        # The values do not support equality, so compare the keys here and the records below.
         assert list(getattr(again, slot)) == list(getattr(image, slot))
     assert list(snapshot_records(again)) == records
     for slot in ("configs", "features", "client_quotas", "next_producer_id", "acls"):
@@ -377,7 +377,7 @@ def test_a_snapshot_makes_the_image_again() -> None:
     assert again.delegation_tokens == image.delegation_tokens
 
 
-def test_a_cluster_of_a_later_kafka_is_refused() -> None:
+def test_features_of_a_newer_kafka_are_unsupported() -> None:
     assert unsupported_features({"metadata.version": 30, "transaction.version": 2}) == []
     finalised = {"metadata.version": 31, "brand.new": 1}
     assert unsupported_features(finalised) == [("metadata.version", 31), ("brand.new", 1)]
@@ -393,5 +393,5 @@ def test_illegal_names(name: str) -> None:
     assert illegal_name_reason(name) is not None
 
 
-def test_dots_and_underscores_are_alike_in_metrics() -> None:
+def test_dots_and_underscores_collide() -> None:
     assert collision_key("a.b_c") == collision_key("a_b.c")

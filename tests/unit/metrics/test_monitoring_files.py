@@ -1,11 +1,11 @@
-"""`minikafka monitoring`. What the files mean is tried on a real Prometheus by `make metrics`."""
+"""Tests `minikafka monitoring`. `make metrics` checks the files against a real Prometheus."""
 
 import json
 
 from minikafka.cli.main import main
 
 
-def test_the_files_name_the_nodes_and_are_never_replaced(tmp_path, capsys):
+def test_files_list_the_nodes_and_are_never_overwritten(tmp_path, capsys):
     assert main(["monitoring", str(tmp_path), "a:1", "[::1]:2"]) == 0
     assert 'targets: ["a:1", "[::1]:2"]' in (tmp_path / "prometheus.yml").read_text()
     assert json.loads((tmp_path / "dashboard.json").read_text())["panels"]
@@ -15,5 +15,5 @@ def test_the_files_name_the_nodes_and_are_never_replaced(tmp_path, capsys):
     assert "nothing was written" in capsys.readouterr().err
 
 
-def test_a_url_is_no_target(tmp_path):
+def test_url_is_rejected_as_a_target(tmp_path):
     assert main(["monitoring", str(tmp_path), "http://a:1/metrics"]) == 2

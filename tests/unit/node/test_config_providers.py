@@ -1,4 +1,4 @@
-"""`${…}` in values. What is expected was measured on Kafka 4.3's KafkaConfig."""
+"""Tests `${…}` references in settings against the behavior of Kafka 4.3's KafkaConfig."""
 
 from pathlib import Path
 
@@ -50,13 +50,13 @@ def test_references(secrets: Path, written: str, expected: str) -> None:
     assert values["broker.rack"] == expected.replace("DIR", str(secrets))
 
 
-def test_without_providers_nothing_is_put_in() -> None:
+def test_references_are_unchanged_without_providers() -> None:
     for given in ({}, {"config.providers": "env"}):
         values = load({"broker.rack": "${env:HOME}", **given}, environ={"HOME": "/"}).values
         assert values["broker.rack"] == "${env:HOME}"
 
 
-def test_what_a_provider_may_read(secrets: Path) -> None:
+def test_providers_respect_allowed_paths_and_patterns(secrets: Path) -> None:
     reference = f"${{file:{secrets}/some/../some.properties:rack}}"
     inner = {"file.param.allowed.paths": f"{secrets}/some"}
     assert loaded(reference, **inner).values["broker.rack"] == reference
@@ -77,7 +77,9 @@ def test_what_a_provider_may_read(secrets: Path) -> None:
         ("${env:RACK}", {"env.class": "com.example.Vault"}, "Java classes cannot be loaded"),
     ],
 )
-def test_refusals(rack: str, params: dict[str, str], cause: str) -> None:
+def test_invalid_provider_settings_are_rejected(
+    rack: str, params: dict[str, str], cause: str
+) -> None:
     with pytest.raises(SettingError, match=cause):
         loaded(rack, **params)
 

@@ -33,7 +33,7 @@ def test_later_sources_win() -> None:
     assert loaded.unknown == []
 
 
-def test_unknown_keys_of_all_sources_are_told_once() -> None:
+def test_unknown_keys_from_all_sources_are_reported_once() -> None:
     loaded = load(
         {"num.partition": "2", "foo.bar.baz": "1"},
         ["num.partition=3"],
@@ -64,7 +64,7 @@ def test_unknown_keys_of_all_sources_are_told_once() -> None:
         b"# Kafka\x92s own\n" + SAVED.encode("latin-1"),
     ],
 )
-def test_a_file_means_the_same_however_it_was_saved(tmp_path: Path, content: bytes) -> None:
+def test_file_is_read_in_any_encoding(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "server.properties"
     path.write_bytes(content)
     assert read_properties(str(path)) == {"log.dirs": "/data/z\u00fcrich", "node.id": "7"}
@@ -83,7 +83,7 @@ def test_a_file_means_the_same_however_it_was_saved(tmp_path: Path, content: byt
         ("\u200blog.dirs=/data".encode(), "write log.dirs"),
     ],
 )
-def test_what_cannot_be_read_is_refused_with_its_cause(
+def test_unreadable_file_is_rejected_with_the_cause(
     tmp_path: Path, content: bytes, cause: str
 ) -> None:
     path = tmp_path / "server.properties"
@@ -92,7 +92,7 @@ def test_what_cannot_be_read_is_refused_with_its_cause(
         read_properties(str(path))
 
 
-def test_an_empty_file_starts_no_node_on_defaults() -> None:
+def test_empty_file_is_rejected() -> None:
     with pytest.raises(PropertiesError, match="contains no settings"):
         load({})
     assert load({}, ["node.id=3"]).values == {"node.id": "3"}

@@ -1,4 +1,4 @@
-"""The logs of a deleted topic are freed at once, not when their files go or the collector runs."""
+"""Tests that a deleted topic's logs are freed immediately, without the garbage collector."""
 
 import gc
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from minikafka_client import Admin, NewTopic, Producer
 
 @pytest.fixture
 def no_collector() -> Iterator[None]:
-    """A broker's collector never visits the logs that it has started with."""
+    """Disable garbage collection, because a broker never collects logs loaded at startup."""
     gc.disable()
     yield
     gc.enable()

@@ -1,4 +1,4 @@
-"""Listeners that come, move and go while the broker runs."""
+"""Tests adding, moving and removing listeners while the broker runs."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def with_listeners(settings: BrokerSettings, *listeners: str) -> BrokerSettings:
 
 
 class Running:
-    """A registered broker that accepts connections, without anything behind them."""
+    """A registered broker whose listeners echo each request."""
 
     def __init__(self, node: Any, settings: BrokerSettings) -> None:
         self.node = node
@@ -51,12 +51,12 @@ class Running:
         self.dynamic = DynamicListeners(self.listeners, self.lifecycle, node.scope)
 
     async def change(self, *listeners: str) -> dict[str, int]:
-        """Other listeners; the ports that the metadata tells, by name."""
+        """Apply new listeners, and return the registered port of each listener by name."""
         self.dynamic.reconfigure(with_listeners(self.settings, *listeners))
         await self.dynamic.settled()
-        return self.told()
+        return self.registered_ports()
 
-    def told(self) -> dict[str, int]:
+    def registered_ports(self) -> dict[str, int]:
         return {each.name: each.port for each in self.node.quorum.image.brokers[2].endpoints}
 
 
@@ -77,7 +77,7 @@ async def running(node: Any, **values: str) -> AsyncIterator[Running]:
 
 
 async def is_served(port: int) -> bool:
-    """Whether somebody listens there and answers."""
+    """Return whether a listener on `port` accepts a connection and responds."""
     try:
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
     except ConnectionRefusedError:
@@ -89,18 +89,18 @@ async def is_served(port: int) -> bool:
         writer.close()
 
 
-async def test_a_listener_comes_and_goes(make_node: Any) -> None:
+async def test_listener_can_be_added_and_removed(make_node: Any) -> None:
     async with running(await make_node()) as broker:
         epoch = broker.lifecycle.broker_epoch
-        (own,) = broker.told().values()
+        (own,) = broker.registered_ports().values()
         ports = await broker.change(OWN, "NEW://127.0.0.1:0")
-        assert ports["PLAINTEXT"] == own, "who did not change keeps its port, a chosen one too"
+        assert ports["PLAINTEXT"] == own, "an unchanged listener keeps its ephemeral port"
         assert await is_served(ports["NEW"])
         reader, writer = await asyncio.open_connection("127.0.0.1", ports["NEW"])
         writer.write(b"\0\0\0\1x")
         await reader.readexactly(5)
         assert await broker.change(OWN) == {"PLAINTEXT": own}
-        assert await reader.read() == b"", "its connections close"
+        assert await reader.read() == b"", "a removed listener closes its connections"
         writer.close()
         assert not await is_served(ports["NEW"])
         assert await is_served(own)
@@ -108,8 +108,8 @@ async def test_a_listener_comes_and_goes(make_node: Any) -> None:
         assert not broker.node.quorum.image.brokers[2].fenced
 
 
-async def test_a_listener_that_left_and_came_back_unnoticed_is_opened_anew(make_node: Any) -> None:
-    """Else it would keep a security that no change of the settings reaches any more."""
+async def test_listener_that_was_removed_and_added_again_is_reopened(make_node: Any) -> None:
+    """Without reopening, the listener's security configuration would no longer get updates."""
     async with running(await make_node()) as broker:
         new = f"NEW://127.0.0.1:{free_port()}"
         port = (await broker.change(OWN, new))["NEW"]
@@ -124,24 +124,24 @@ async def test_a_listener_that_left_and_came_back_unnoticed_is_opened_anew(make_
         assert await is_served(port)
 
 
-async def test_a_listener_moves(make_node: Any) -> None:
+async def test_listener_can_move_to_another_port(make_node: Any) -> None:
     async with running(await make_node()) as broker:
-        (own,) = broker.told().values()
+        (own,) = broker.registered_ports().values()
         reader, writer = await asyncio.open_connection("127.0.0.1", own)
         free = free_port()
         assert await broker.change(f"PLAINTEXT://127.0.0.1:{free}") == {"PLAINTEXT": free}
         assert await is_served(free)
         assert not await is_served(own)
         writer.write(b"\0\0\0\1x")
-        assert await reader.readexactly(5), "who is connected stays so"
+        assert await reader.readexactly(5), "existing connections stay open"
         writer.close()
         await broker.change(f"PLAINTEXT://:{free}")
         assert await is_served(free)
 
 
-async def test_a_port_that_is_taken(make_node: Any) -> None:
+async def test_port_in_use_leaves_the_listeners_unchanged(make_node: Any) -> None:
     async with running(await make_node()) as broker:
-        before = broker.told()
+        before = broker.registered_ports()
         with socket.create_server(("127.0.0.1", 0)) as other:
             taken = other.getsockname()[1]
             for listeners in ((OWN, f"NEW://127.0.0.1:{taken}"), (f"PLAINTEXT://:{taken}",)):
@@ -149,11 +149,13 @@ async def test_a_port_that_is_taken(make_node: Any) -> None:
                 assert await is_served(before["PLAINTEXT"])
 
 
-@pytest.mark.parametrize(("told", "follows"), [("gate:7", False), ("gate:0", True)])
-async def test_what_is_advertised_moves_along_if_it_was_the_same(
-    make_node: Any, told: str, follows: bool
+@pytest.mark.parametrize(("advertised", "follows"), [("gate:7", False), ("gate:0", True)])
+async def test_advertised_port_follows_the_listener_if_they_were_equal(
+    make_node: Any, advertised: str, follows: bool
 ) -> None:
-    async with running(await make_node(), advertised_listeners=f"PLAINTEXT://{told}") as broker:
+    async with running(
+        await make_node(), advertised_listeners=f"PLAINTEXT://{advertised}"
+    ) as broker:
         free = free_port()
         ports = await broker.change(f"PLAINTEXT://127.0.0.1:{free}", "NEW://127.0.0.1:0")
         assert ports["PLAINTEXT"] == (free if follows else 7)

@@ -1,4 +1,4 @@
-"""The life of brokers with an active controller, which here is in the same process."""
+"""Tests the broker lifecycle against an active controller in the same process."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from minikafka.server.metadata.image import BrokerImage
 from minikafka.server.node.lifecycle import BrokerLifecycleManager
 
 ENDPOINTS = [("PLAINTEXT", "localhost", 9092, "PLAINTEXT")]
-NEVER_MS = "1000000"  # heartbeats that only come when there is something to say
-PATIENCE_S = 60
+NEVER_MS = "1000000"  # Only event-triggered heartbeats are sent.
+TIMEOUT_S = 60
 
 
 async def _yes() -> bool:
@@ -59,10 +59,10 @@ async def join(node: Any, broker_id: int) -> BrokerLifecycleManager:
 
 
 async def until_up(node: Any, broker_id: int, *, other_than: int = -1) -> BrokerImage:
-    """The registration, once it is unfenced and has another epoch."""
+    """Wait until the broker is unfenced with an epoch other than `other_than`, and return it."""
     published = asyncio.Event()
     node.quorum.on_publish(lambda image, delta: published.set())
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while True:
             found: BrokerImage | None = node.quorum.image.brokers.get(broker_id)
             if found is not None and not found.fenced and found.epoch != other_than:
@@ -71,7 +71,7 @@ async def until_up(node: Any, broker_id: int, *, other_than: int = -1) -> Broker
             published.clear()
 
 
-async def test_a_broker_comes_up(make_node: Any) -> None:
+async def test_broker_registers_and_is_unfenced(make_node: Any) -> None:
     node = await make_node()
     lifecycle = make_lifecycle(node, 2)
     await lifecycle.register(ENDPOINTS)
@@ -81,7 +81,7 @@ async def test_a_broker_comes_up(make_node: Any) -> None:
     assert (broker.fenced, broker.epoch) == (False, lifecycle.broker_epoch)
 
 
-async def test_who_is_forgotten_registers_anew(make_node: Any) -> None:
+async def test_unregistered_broker_registers_again(make_node: Any) -> None:
     node = await make_node()
     lifecycle = await join(node, 2)
     before = lifecycle.broker_epoch
@@ -90,7 +90,7 @@ async def test_who_is_forgotten_registers_anew(make_node: Any) -> None:
     assert found.epoch == lifecycle.broker_epoch > before
 
 
-async def test_who_is_taken_for_dead_says_so_at_once(make_node: Any) -> None:
+async def test_wrongly_fenced_broker_sends_a_heartbeat_immediately(make_node: Any) -> None:
     node = await make_node()
     lifecycle = await join(node, 2)
     node.host.fence_dead_broker(2, lifecycle.broker_epoch)
@@ -99,7 +99,7 @@ async def test_who_is_taken_for_dead_says_so_at_once(make_node: Any) -> None:
     assert found.epoch == lifecycle.broker_epoch
 
 
-async def test_a_successor_waits_for_a_session_and_not_for_one_that_has_ended(
+async def test_registration_waits_for_a_live_session_but_not_a_dead_one(
     make_node: Any,
 ) -> None:
     node = await make_node()
@@ -113,19 +113,19 @@ async def test_a_successor_waits_for_a_session_and_not_for_one_that_has_ended(
     assert second.broker_epoch > first.broker_epoch
 
 
-async def test_brokers_tell_at_once_that_they_know_who_leaves(make_node: Any) -> None:
-    """Nobody here sends a heartbeat in time, so it is by this news alone that one may leave."""
+async def test_brokers_acknowledge_a_controlled_shutdown_immediately(make_node: Any) -> None:
+    """Periodic heartbeats are disabled, so the shutdown depends on an event-triggered heartbeat."""
     node = await make_node()
     leaving, _staying = await join(node, 2), await join(node, 3)
-    await node.create("orders", partitions=2)  # one of them led by broker 2: there is news
-    await leaving.shut_down(PATIENCE_S, may_have_majority=_yes)
+    await node.create("orders", partitions=2)  # Broker 2 leads one of these partitions.
+    await leaving.shut_down(TIMEOUT_S, may_have_majority=_yes)
     broker = node.quorum.image.brokers[2]
     assert (broker.fenced, broker.in_controlled_shutdown) == (True, True)
 
 
-async def test_nobody_waits_for_a_controller_that_is_not_there(make_node: Any) -> None:
+async def test_controlled_shutdown_gives_up_without_a_majority(make_node: Any) -> None:
     node = await make_node()
     lifecycle = await join(node, 2)
     node.disk.let_flush.clear()
-    await lifecycle.shut_down(PATIENCE_S, may_have_majority=_no)
+    await lifecycle.shut_down(TIMEOUT_S, may_have_majority=_no)
     assert not node.quorum.image.brokers[2].in_controlled_shutdown

@@ -1,4 +1,4 @@
-"""The form of the log's lines, their limits, and a reader who does not read."""
+"""Tests log formatting, rate limiting, and output that nobody reads."""
 
 import json
 import logging
@@ -36,7 +36,7 @@ def to_file(tmp_path: Path) -> Iterator[LogOutput]:
         output.flush()
 
 
-def test_a_line_has_the_time_zone_and_names_stay_text() -> None:
+def test_line_has_a_time_zone_and_escapes_control_characters() -> None:
     line = TextFormatter().format(record("group %s", NASTY))
     time, rest = line[1:].split("] ", 1)
     assert datetime.fromisoformat(time).tzinfo is not None
@@ -46,7 +46,7 @@ def test_a_line_has_the_time_zone_and_names_stay_text() -> None:
     assert fields == {"level": "INFO", "logger": "minikafka.x", "message": f"group {SHOWN}"}
 
 
-def test_an_exception_forges_no_line_and_a_long_name_hides_nothing() -> None:
+def test_exception_cannot_forge_lines_and_long_messages_keep_their_end() -> None:
     failed = record("group %s has failed", "g" * 30_000)
     failed.exc_info = (ValueError, ValueError(NASTY), None)
     first, *others = TextFormatter().format(failed).split("\n")
@@ -56,7 +56,7 @@ def test_an_exception_forges_no_line_and_a_long_name_hides_nothing() -> None:
     assert all(line[0] == "\t" and line[1:].isprintable() for line in others)
 
 
-def test_a_flood_is_counted_and_hides_nothing_else(to_file: LogOutput, tmp_path: Path) -> None:
+def test_flood_is_suppressed_without_hiding_other_lines(to_file: LogOutput, tmp_path: Path) -> None:
     for number in range(1000):
         to_file.handle(record("topic %s", f"t{number}"))
         to_file.handle(record("h:%d closed: %s", number, "HTTP", name="minikafka.network.x"))
@@ -74,7 +74,7 @@ def test_a_flood_is_counted_and_hides_nothing_else(to_file: LogOutput, tmp_path:
 
 
 @pytest.mark.parametrize("is_blocking", [True, False])
-def test_what_nobody_reads_is_bounded_and_counted(is_blocking: bool) -> None:
+def test_unread_output_is_bounded_and_dropped_lines_are_counted(is_blocking: bool) -> None:
     reading, writing = os.pipe()
     os.set_blocking(writing, is_blocking)
     output = output_to(writing)
@@ -87,13 +87,13 @@ def test_what_nobody_reads_is_bounded_and_counted(is_blocking: bool) -> None:
             found = re.search(rb"dropped (\d+) log lines", line)
             read_count += found is None
             dropped_count += int(found[1]) if found else 0
-            output._report_dropped()  # as the loop's timer does
+            output._report_dropped()  # The event loop's timer would do this.
     os.close(writing)
     assert read_count + dropped_count == 1000
     assert 0 < read_count * 3000 <= QUEUED_BYTES_MAX + (1 << 17)
 
 
-def test_a_reader_that_has_gone_costs_only_the_lines() -> None:
+def test_closed_pipe_only_drops_lines() -> None:
     reading, writing = os.pipe()
     os.close(reading)
     writer = LineWriter(writing)

@@ -4,14 +4,14 @@ from minikafka.server.node.banner import banner
 from minikafka.server.node.command_line import UsageError, parse_command_line
 
 
-def test_nothing() -> None:
+def test_no_arguments() -> None:
     line = parse_command_line([])
     assert line.file is None
     assert line.overrides == []
     assert not any((line.dev, line.banner, line.version, line.help))
 
 
-def test_everything() -> None:
+def test_all_options() -> None:
     words = "--override a=b=c server.properties --override=d=e --cluster-id xyz --dev --banner"
     line = parse_command_line(words.split())
     assert line.file == "server.properties"
@@ -38,12 +38,12 @@ def test_port() -> None:
         (["--port", "1", "a"], "cannot be used with a configuration file"),
     ],
 )
-def test_words_that_make_no_command(words: list[str], text: str) -> None:
+def test_invalid_arguments_are_rejected(words: list[str], text: str) -> None:
     with pytest.raises(UsageError, match=text):
         parse_command_line(words)
 
 
-def test_banner_says_where_in_ten_lines() -> None:
+def test_banner_shows_the_addresses_in_ten_lines() -> None:
     text = banner(
         [("PLAINTEXT", "", 9092), ("OUT", "::1", 9094)],
         [("CONTROLLER", "", 9093)],
@@ -56,5 +56,5 @@ def test_banner_says_where_in_ten_lines() -> None:
     assert text.count("localhost:9092") == 5
 
 
-def test_banner_of_a_mere_controller_has_no_snippets() -> None:
+def test_controller_only_banner_has_no_examples() -> None:
     assert len(banner([], [], ["./data"], temporary=False).splitlines()) == 1

@@ -1,4 +1,4 @@
-"""The command itself, as a child process: exit codes, texts, signals."""
+"""Tests the exit statuses, output and signal handling of `minikafka-broker` as a subprocess."""
 
 import os
 import re
@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 PROJECT = Path(__file__).parents[3]
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 def environment(**more: str) -> dict[str, str]:
@@ -26,7 +26,7 @@ def run(*words: str, python: tuple[str, ...] = (), **more: str) -> subprocess.Co
         [sys.executable, *python, "-m", "minikafka.broker", *words],
         capture_output=True,
         text=True,
-        timeout=PATIENCE_S,
+        timeout=TIMEOUT_S,
         cwd=PROJECT,
         env=environment(**more),
         check=False,
@@ -37,7 +37,7 @@ def run(*words: str, python: tuple[str, ...] = (), **more: str) -> subprocess.Co
 def broker(
     *words: str, mode: tuple[str, ...] = ("--dev", "--port", "0")
 ) -> Iterator[tuple[subprocess.Popen[str], int]]:
-    """A broker on a free port: the process and the port, once it said where it listens."""
+    """Start a broker on a free port, and yield the process and the port from its banner."""
     with subprocess.Popen(
         [sys.executable, "-m", "minikafka.broker", *mode, "--banner", *words],
         stdout=subprocess.PIPE,
@@ -57,7 +57,7 @@ def broker(
 
 
 def ended(process: subprocess.Popen[str]) -> tuple[int, str]:
-    _, errors = process.communicate(timeout=PATIENCE_S)
+    _, errors = process.communicate(timeout=TIMEOUT_S)
     return process.returncode, errors
 
 
@@ -76,7 +76,7 @@ def test_version_and_help() -> None:
         (["/nowhere/server.properties"], ["/nowhere/server.properties"]),
     ],
 )
-def test_what_is_wrong_ends_with_2_and_one_line(words: list[str], texts: list[str]) -> None:
+def test_usage_error_exits_with_status_2_and_one_line(words: list[str], texts: list[str]) -> None:
     done = run(*words)
     assert done.returncode == 2
     assert len(done.stderr.splitlines()) == 1
@@ -97,14 +97,14 @@ def test_python_without_assertions_is_refused() -> None:
 
 
 @pytest.mark.parametrize("loop", ["true", "false"])
-def test_it_starts_answers_and_stops(loop: str) -> None:
+def test_broker_starts_responds_and_stops(loop: str) -> None:
     settings = (
         f"minikafka.uvloop.enable={loop}",
         "no.such.key=1",
         "metric.reporters=com.example.X",
     )
     with broker(*(f"--override={setting}" for setting in settings)) as (process, port):
-        with socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S) as client:
+        with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as client:
             client.sendall(bytes.fromhex("0000000a 0012 0000 0000002a ffff".replace(" ", "")))
             assert client.recv(8)[4:] == b"\x00\x00\x00\x2a"
         process.send_signal(signal.SIGTERM)
@@ -112,7 +112,7 @@ def test_it_starts_answers_and_stops(loop: str) -> None:
     assert code == 0
     assert errors.count("ignoring unknown setting no.such.key") == 1
     assert errors.count("have no effect in this version: metric.reporters") == 1
-    # What harnesses made for Apache Kafka wait for.
+    # Test harnesses for Apache Kafka wait for these lines.
     assert "Transitioning from RECOVERY to RUNNING" in errors
     assert re.search(r"\[KafkaRaftServer nodeId=\d+\] Kafka Server started", errors)
     directory = re.search(r"formatted (\S+)", errors)
@@ -120,13 +120,13 @@ def test_it_starts_answers_and_stops(loop: str) -> None:
     assert not Path(directory[1]).exists()
 
 
-def test_sigint_stops_too() -> None:
+def test_sigint_shuts_down_gracefully() -> None:
     with broker() as (process, _):
         process.send_signal(signal.SIGINT)
         assert ended(process)[0] == 0
 
 
-def test_a_port_in_use_ends_with_1_and_a_clear_line(tmp_path: Path) -> None:
+def test_port_in_use_exits_with_status_1_and_a_clear_message(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         done = run("--dev", "--port", str(port), "--override", f"log.dirs={tmp_path}")
@@ -135,7 +135,7 @@ def test_a_port_in_use_ends_with_1_and_a_clear_line(tmp_path: Path) -> None:
     assert "Traceback" not in done.stderr
 
 
-def test_a_directory_of_another_cluster_ends_with_1(tmp_path: Path) -> None:
+def test_directory_of_another_cluster_exits_with_status_1(tmp_path: Path) -> None:
     here = ("--override", f"log.dirs={tmp_path}")
     with broker(*here, "--cluster-id", "AAAAAAAAQACAAAAAAAAAAQ") as (process, _):
         process.send_signal(signal.SIGTERM)
@@ -146,7 +146,7 @@ def test_a_directory_of_another_cluster_ends_with_1(tmp_path: Path) -> None:
     assert "Traceback" not in done.stderr
 
 
-def test_empty_directories_are_formatted_for_the_cluster_of_the_environment(
+def test_cluster_id_variable_formats_only_empty_directories(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for given in ("AAAAAAAAQACAAAAAAAAAAQ", "BBBBBBBBQACAAAAAAAAAAQ"):
@@ -158,7 +158,7 @@ def test_empty_directories_are_formatted_for_the_cluster_of_the_environment(
         assert "cluster.id=AAAAAAAAQACAAAAAAAAAAQ" in meta
 
 
-def test_kafkas_file_and_an_override(tmp_path: Path) -> None:
+def test_kafka_properties_file_with_an_override(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(
         "# a file for Kafka\nprocess.roles=broker,controller\nnode.id=7\n"
@@ -184,8 +184,8 @@ def test_kafkas_file_and_an_override(tmp_path: Path) -> None:
     assert "node.id=7" in (tmp_path / "data" / "meta.properties").read_text()
 
 
-def test_the_start_names_the_scram_users_as_kafka_does(tmp_path: Path) -> None:
-    """The fixtures of kafka-python wait for this line before they log in."""
+def test_startup_logs_scram_users_as_kafka_does(tmp_path: Path) -> None:
+    """The fixtures of kafka-python wait for this line before they authenticate."""
     file = tmp_path / "server.properties"
     file.write_text(
         "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@localhost:9093\n"
@@ -195,7 +195,7 @@ def test_the_start_names_the_scram_users_as_kafka_does(tmp_path: Path) -> None:
     storage = [sys.executable, "-m", "minikafka", "storage", "format", f"--config={file}"]
     users = [f"--add-scram=SCRAM-SHA-512=[name={name},password=a]" for name in ("alice", "b\nb")]
     command = [*storage, "--cluster-id=MkU3OEVBNTcwNTJENDM2Qk", *users]
-    subprocess.run(command, cwd=PROJECT, env=environment(), timeout=PATIENCE_S, check=True)
+    subprocess.run(command, cwd=PROJECT, env=environment(), timeout=TIMEOUT_S, check=True)
     with broker(str(file), mode=()) as (process, _):
         process.send_signal(signal.SIGTERM)
         _, errors = ended(process)
@@ -203,7 +203,7 @@ def test_the_start_names_the_scram_users_as_kafka_does(tmp_path: Path) -> None:
     assert said == ["alice with mechanism SCRAM_SHA_512", r"b\nb with mechanism SCRAM_SHA_512"]
 
 
-def test_a_second_signal_ends_the_process_at_once() -> None:
+def test_second_signal_exits_immediately() -> None:
     program = (
         "import asyncio\n"
         "from minikafka.server.node import process\n"
@@ -223,4 +223,4 @@ def test_a_second_signal_ends_the_process_at_once() -> None:
         child.send_signal(signal.SIGTERM)
         assert child.stdout.readline() == f"{int(signal.SIGTERM)}\n"
         child.send_signal(signal.SIGINT)
-        assert child.wait(PATIENCE_S) == 128 + signal.SIGINT
+        assert child.wait(TIMEOUT_S) == 128 + signal.SIGINT

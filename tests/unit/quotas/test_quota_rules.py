@@ -1,4 +1,4 @@
-"""Whose quota applies, and how long its client waits. The figures are Apache Kafka's."""
+"""Tests quota lookup and throttle times against values from Apache Kafka."""
 
 import pytest
 
@@ -23,7 +23,7 @@ MOST_SPECIFIC_FIRST = [
 ]
 
 
-def test_the_most_specific_entity_with_the_key_decides() -> None:
+def test_most_specific_entity_with_the_key_wins() -> None:
     quotas = {entity: {"k": n, "other": 1} for n, (entity, _) in enumerate(MOST_SPECIFIC_FIRST)}
     for number, (entity, sharers) in enumerate(MOST_SPECIFIC_FIRST):
         assert find_quota(quotas, "k", "alice", "app") == (number, sharers)
@@ -32,7 +32,7 @@ def test_the_most_specific_entity_with_the_key_decides() -> None:
     assert find_quota({(ALICE,): {"k": 1}, (APP,): {"k": 1}}, "k", "bob", "tool") is None
 
 
-def test_ten_seconds_are_free_and_the_rest_is_waited_for() -> None:
+def test_usage_beyond_ten_seconds_of_quota_is_throttled() -> None:
     rate = Rate(WINDOW)
     rate.record(500_000, 0)
     assert rate.throttle_time_ms(100_000, 0) == 0
@@ -60,7 +60,7 @@ def test_one_request_may_overdraw_the_bucket() -> None:
     assert (bucket.is_fresh(16_499), bucket.is_fresh(16_500)) == (False, True)
 
 
-def test_meters_are_bounded_and_forgotten() -> None:
+def test_meters_are_bounded_and_expire() -> None:
     meters, quotas = Meters("k", Rate, WINDOW), {(ANY_APP,): {"k": 1.0}}
     for number in range(METERS_MAX + 10):
         found = meters.of(quotas, "alice", str(number), 0)

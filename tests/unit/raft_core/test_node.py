@@ -1,4 +1,4 @@
-"""The raft machine of a sole voter: elected by itself, committing what is flushed."""
+"""Tests the Raft state machine, mostly as a sole voter that elects itself and commits on flush."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ DIRECTORY = UUID(int=500)
 
 
 class Log:
-    """What the machine asks of a log, and what a host does to it."""
+    """A fake `ReplicatedLog` that tracks only the end offset and the last epoch."""
 
     def __init__(self, log_end_offset: int = 0, last_epoch: int = 0) -> None:
         self.log_end_offset = log_end_offset
@@ -114,7 +114,7 @@ def test_nothing_is_committed_before_it_is_flushed() -> None:
     assert second.high_watermark == 4
 
 
-def test_a_flush_that_says_nothing_new_commits_nothing() -> None:
+def test_repeated_or_stale_flush_commits_nothing() -> None:
     log = Log()
     node = make(log)
     step(node, log, Started())
@@ -124,7 +124,7 @@ def test_a_flush_that_says_nothing_new_commits_nothing() -> None:
     assert node.high_watermark == 1
 
 
-def test_former_entries_are_committed_with_the_first_of_the_new_epoch() -> None:
+def test_earlier_records_commit_with_the_first_record_of_the_new_epoch() -> None:
     log = Log(log_end_offset=10, last_epoch=4)
     node = make(log, state=ElectionState(epoch=4, leader_id=1))
     assert isinstance(node.state, ResignedState)
@@ -137,7 +137,7 @@ def test_former_entries_are_committed_with_the_first_of_the_new_epoch() -> None:
     assert committed.high_watermark == 11
 
 
-def test_a_lost_quorum_state_does_not_bring_back_an_epoch() -> None:
+def test_lost_quorum_state_does_not_reuse_an_epoch() -> None:
     log = Log(log_end_offset=10, last_epoch=7)
     node = make(log)
     assert isinstance(node.state, UnattachedState)
@@ -145,7 +145,7 @@ def test_a_lost_quorum_state_does_not_bring_back_an_epoch() -> None:
     assert node.epoch == 8
 
 
-def test_dynamic_voters_go_into_an_empty_log() -> None:
+def test_dynamic_voters_are_written_to_an_empty_log() -> None:
     voters = VoterSet([Voter(1, DIRECTORY, [("CONTROLLER", "localhost", 9093)], (0, 1))])
     log = Log()
     node = make(log, voters=voters, kraft_version=1)
@@ -168,7 +168,7 @@ def test_dynamic_voters_go_into_an_empty_log() -> None:
         VoterSet([Voter(1, UUID(int=501))]),
     ],
 )
-def test_who_is_not_the_sole_voter_does_not_elect_itself(voters: VoterSet) -> None:
+def test_only_a_sole_voter_elects_itself(voters: VoterSet) -> None:
     log = Log()
     node = make(log, voters=voters)
     effects = step(node, log, Started())
@@ -178,13 +178,13 @@ def test_who_is_not_the_sole_voter_does_not_elect_itself(voters: VoterSet) -> No
     assert node.leader_id == -1
 
 
-def test_only_a_leader_is_asked_to_append() -> None:
+def test_append_requires_leadership() -> None:
     node = make(Log(), voters=VoterSet([Voter(1), Voter(2)]))
     with pytest.raises(AssertionError):
         node.step(AppendRequested(b"batch", 1), 0)
 
 
-def test_states_move_along_the_table_only() -> None:
+def test_only_listed_state_transitions_are_allowed() -> None:
     assert set(TRANSITIONS) == set(get_args(EpochState))
     node = make(Log())
     with pytest.raises(AssertionError, match="no transition from UnattachedState to LeaderState"):
@@ -221,7 +221,9 @@ def test_a_majority_of_voters_commits_and_observers_do_not_count() -> None:
 
 
 @given(st.dictionaries(st.integers(0, 4), st.integers(0, 50)), st.integers(1, 5))
-def test_what_is_committed_a_majority_has(offsets: dict[int, int], count: int) -> None:
+def test_majority_offset_is_the_highest_that_a_majority_has(
+    offsets: dict[int, int], count: int
+) -> None:
     voters = VoterSet([Voter(n) for n in range(count)])
     committed = majority_offset(offsets, voters)
     have = sum(offsets.get(n, UNKNOWN_OFFSET) >= committed for n in range(count))
@@ -229,7 +231,7 @@ def test_what_is_committed_a_majority_has(offsets: dict[int, int], count: int) -
     assert have >= voters.majority > more
 
 
-def test_a_leader_commits_with_its_own_epoch_only() -> None:
+def test_leader_commits_only_with_a_record_of_its_own_epoch() -> None:
     voters = VoterSet([Voter(1), Voter(2), Voter(3)])
     state = LeaderState(2, 1, (1, 2), epoch_start_offset=5)
 
@@ -267,7 +269,7 @@ def test_a_leader_forgets_observers_that_no_longer_fetch() -> None:
     assert {node_id for node_id, _ in node.leader_state.replica_states} == {8}
 
 
-def test_voters() -> None:
+def test_voter_set_membership() -> None:
     voters = VoterSet([Voter(1, DIRECTORY), Voter(2)])
     assert (len(voters), voters.majority, voters.ids) == (2, 2, (1, 2))
     assert voters.is_voter(1, DIRECTORY)
@@ -288,7 +290,7 @@ DYNAMIC = (
 )
 
 
-def test_the_quorum_state_file_byte_for_byte() -> None:
+def test_quorum_state_file_matches_kafka_byte_for_byte() -> None:
     static = ElectionState.decode(STATIC)
     assert static == ElectionState(epoch=4, leader_id=0)
     assert static.encode(0, VoterSet([Voter(0), Voter(2)])) == STATIC
@@ -303,6 +305,6 @@ def test_the_quorum_state_file_byte_for_byte() -> None:
     "data",
     [b"", b"{}", b"[]", b"null", STATIC.replace(b'_version":0', b'_version":2'), STATIC[:40]],
 )
-def test_a_broken_quorum_state_is_a_value_error(data: bytes) -> None:
+def test_corrupt_quorum_state_raises_value_error(data: bytes) -> None:
     with pytest.raises(ValueError):
         ElectionState.decode(data)

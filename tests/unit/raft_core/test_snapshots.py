@@ -1,4 +1,4 @@
-"""The bytes of `.checkpoint` files."""
+"""Tests the format of `.checkpoint` snapshot files."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ VOTERS = VoterSet([Voter(1, UUID(int=9), [("CONTROLLER", "h", 9093)], (0, 1)), V
 
 
 @pytest.mark.parametrize("count", [0, 1, 999, 1000, 1001, 2500])
-def test_records_come_back_in_order(count: int) -> None:
+def test_records_round_trip_in_order(count: int) -> None:
     values = [f"record {n}".encode() for n in range(count)]
     data = Snapshot(values, last_contained_ms=77).encode(epoch=3, wall_ms=99)
     read = Snapshot.decode(data)
@@ -27,7 +27,7 @@ def test_records_come_back_in_order(count: int) -> None:
     assert offset == count + 2
 
 
-def test_voters_travel_in_the_first_batch() -> None:
+def test_voters_round_trip() -> None:
     snapshot = Snapshot([b"x"], kraft_version=1, voters=VOTERS)
     read = Snapshot.decode(snapshot.encode(epoch=0, wall_ms=1))
     assert read.kraft_version == 1
@@ -37,21 +37,21 @@ def test_voters_travel_in_the_first_batch() -> None:
     ]
 
 
-def test_a_file_cut_anywhere_is_no_snapshot() -> None:
+def test_truncated_snapshot_is_rejected() -> None:
     data = Snapshot([b"one", b"two"]).encode(epoch=0, wall_ms=1)
     for size in range(len(data)):
         with pytest.raises(ValueError):
             Snapshot.decode(data[:size])
 
 
-def test_a_flipped_byte_is_noticed() -> None:
+def test_flipped_byte_fails_the_crc() -> None:
     data = bytearray(Snapshot([b"one", b"two"]).encode(epoch=0, wall_ms=1))
     data[140] ^= 1
     with pytest.raises(ValueError, match="CRC"):
         Snapshot.decode(bytes(data))
 
 
-def test_names() -> None:
+def test_snapshot_file_names() -> None:
     name = "00000000000000000134-0000000002.checkpoint"
     assert snapshot_name(134, 2) == name
     assert parse_snapshot_name(name) == (134, 2)

@@ -1,4 +1,4 @@
-"""Adding, removing and updating voters: what is refused, when it counts, and what comes of it."""
+"""Tests adding, removing and updating voters, and upgrading kraft.version."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from minikafka.server.raft_core.voters import Voter, VoterSet, VoterSetHistory
 
 @pytest.fixture
 def cluster() -> RaftCluster:
-    """Three voters by record and an observer that follows."""
+    """Return a quorum with three dynamic voters and one observer."""
     made = RaftCluster(3, 4, voters=3)
     for member in made.members:
         member.start()
@@ -47,7 +47,7 @@ def leader_of(cluster: RaftCluster) -> Any:
 
 
 def ask(cluster: RaftCluster, request: Any, wait_ms: int = 1000) -> Any:
-    """What the leader answers, as far as it does."""
+    """Send `request` to the leader and return the response, or None if none arrives in time."""
     answers: list[Any] = []
     leader_of(cluster).step(RequestReceived(answers.append, request))
     cluster.run(cluster.now_ms + wait_ms)
@@ -56,14 +56,14 @@ def ask(cluster: RaftCluster, request: Any, wait_ms: int = 1000) -> Any:
 
 def test_an_observer_becomes_a_voter(cluster: RaftCluster) -> None:
     answer = ask(cluster, cluster.add_request(3))
-    assert (answer.error_code, answer.error_message) == (0, None)
+    assert (answer.error_code, answer.error_message) == (ErrorCode.NONE, None)
     assert all(member.node.voters.ids == (0, 1, 2, 3) for member in cluster.members)
     again = ask(cluster, cluster.add_request(3))
     assert again.error_code == ErrorCode.DUPLICATE_VOTER
     assert again.error_message.startswith("The voter id for ReplicaKey(id=3, directoryId=")
 
 
-def test_what_cannot_vote_is_not_added(cluster: RaftCluster) -> None:
+def test_invalid_lagging_or_unreachable_voter_is_not_added(cluster: RaftCluster) -> None:
     no_directory = cluster.add_request(3)
     no_directory.voter_directory_id = UUID(int=0)
     assert ask(cluster, no_directory).error_code == ErrorCode.INVALID_REQUEST
@@ -85,12 +85,12 @@ def test_what_cannot_vote_is_not_added(cluster: RaftCluster) -> None:
     assert leader_of(cluster).node.voters.ids == (0, 1, 2)
 
 
-def test_it_may_be_answered_before_it_is_committed(cluster: RaftCluster) -> None:
+def test_add_voter_can_respond_before_the_commit(cluster: RaftCluster) -> None:
     leader = leader_of(cluster).node_id
     request = cluster.add_request(3)
     request.ack_when_committed = False
     cluster.isolate([node_id for node_id in (0, 1, 2) if node_id != leader])
-    assert ask(cluster, request, 100).error_code == 0
+    assert ask(cluster, request, 100).error_code == ErrorCode.NONE
     assert leader_of(cluster).node.voters.ids == (0, 1, 2, 3)
     next_one = ask(cluster, cluster.remove_request(3), 100)
     assert next_one.error_code == ErrorCode.REQUEST_TIMED_OUT
@@ -109,10 +109,10 @@ def test_one_change_at_a_time(cluster: RaftCluster) -> None:
     )
 
 
-def test_a_voter_is_removed_and_follows_on(cluster: RaftCluster) -> None:
+def test_removed_voter_continues_as_an_observer(cluster: RaftCluster) -> None:
     leader = leader_of(cluster).node_id
     victim = next(node_id for node_id in (0, 1, 2) if node_id != leader)
-    assert ask(cluster, cluster.remove_request(victim)).error_code == 0
+    assert ask(cluster, cluster.remove_request(victim)).error_code == ErrorCode.NONE
     unknown = ask(cluster, cluster.remove_request(victim))
     assert unknown.error_code == ErrorCode.VOTER_NOT_FOUND
     assert unknown.error_message.startswith("Cannot remove voter ReplicaKey(id=")
@@ -120,9 +120,9 @@ def test_a_voter_is_removed_and_follows_on(cluster: RaftCluster) -> None:
     assert cluster.members[victim].log.log_end_offset == end
 
 
-def test_a_leader_that_has_removed_itself_hands_over(cluster: RaftCluster) -> None:
+def test_leader_that_removes_itself_resigns(cluster: RaftCluster) -> None:
     leader = leader_of(cluster).node_id
-    assert ask(cluster, cluster.remove_request(leader)).error_code == 0
+    assert ask(cluster, cluster.remove_request(leader)).error_code == ErrorCode.NONE
     cluster.run(cluster.now_ms + 1000)
     follower = leader_of(cluster)
     assert follower.node_id != leader
@@ -132,7 +132,7 @@ def test_a_leader_that_has_removed_itself_hands_over(cluster: RaftCluster) -> No
     assert cluster.members[leader].log.log_end_offset == follower.log.log_end_offset
 
 
-def test_the_last_voter_stays() -> None:
+def test_last_voter_cannot_be_removed() -> None:
     cluster = RaftCluster(1, 1, voters=1)
     cluster.members[0].start()
     cluster.run(1000)
@@ -164,7 +164,7 @@ def test_static_voters_are_not_changed() -> None:
 
 
 def configured(size: int) -> RaftCluster:
-    """Voters by configuration, with something committed."""
+    """Return a quorum of static voters that has committed a record."""
     made = RaftCluster(1, size)
     for member in made.members:
         member.start()
@@ -174,7 +174,7 @@ def configured(size: int) -> RaftCluster:
     return made
 
 
-def test_configured_voters_become_records() -> None:
+def test_static_voters_can_be_upgraded_to_dynamic() -> None:
     cluster = configured(3)
     leader = leader_of(cluster)
     assert leader.node.can_upgrade_kraft_version(1)
@@ -183,16 +183,16 @@ def test_configured_voters_become_records() -> None:
     assert cluster.raise_kraft_version()
     cluster.run(5000)
     end = leader.log.log_end_offset
-    assert leader.node.high_watermark == end, "it is committed"
+    assert leader.node.high_watermark == end, "the upgrade is committed"
     for member in cluster.members:
         node = member.node
         assert (node.kraft_version, node.voters.ids) == (1, (0, 1, 2))
         assert node.voters.has_replica_key((member.node_id, node.directory_id))
         assert node.voters.endpoint_of(member.node_id) == ("h", member.port)
     cluster.run(12_000)
-    assert leader.log.log_end_offset == end, "there is nothing to add to it"
+    assert leader.log.log_end_offset == end, "no voter update follows the upgrade"
     victim = next(member.node_id for member in cluster.members if member is not leader)
-    assert ask(cluster, cluster.remove_request(victim)).error_code == 0
+    assert ask(cluster, cluster.remove_request(victim)).error_code == ErrorCode.NONE
     cluster.crash(leader.node_id, power=True)
     leader.start()
     cluster.run(20_000)
@@ -200,7 +200,7 @@ def test_configured_voters_become_records() -> None:
     assert leader_of(cluster).node.kraft_version == 1
 
 
-def test_the_voters_of_a_moment_are_those_of_the_records_below_it() -> None:
+def test_voters_before_uses_only_earlier_records() -> None:
     one, two, three = (VoterSet(Voter(node_id) for node_id in range(n)) for n in (1, 2, 3))
     history = VoterSetHistory(one, 0)
     history.add(10, two, 1)
@@ -220,19 +220,19 @@ def test_the_voters_of_a_moment_are_those_of_the_records_below_it() -> None:
     assert history.voters_before(0) == (1, three)
 
 
-def test_voters_that_the_leader_has_not_heard_of_do_not_become_records() -> None:
+def test_upgrade_requires_an_update_from_every_voter() -> None:
     cluster = configured(3)
     silent = next(member for member in cluster.members if member is not leader_of(cluster))
     cluster.crash(silent.node_id, power=False)
     cluster.resign()
     cluster.run(8000)
-    assert not cluster.raise_kraft_version(), "a leader begins with what it is told in its epoch"
+    assert not cluster.raise_kraft_version(), "a new leader needs an update from every voter"
     silent.start()
     cluster.run(12_000)
     assert cluster.raise_kraft_version()
 
 
-def test_a_raised_version_that_nobody_else_has_is_undone() -> None:
+def test_uncommitted_kraft_version_upgrade_is_truncated() -> None:
     cluster = configured(3)
     former = leader_of(cluster)
     cluster.isolate([former.node_id])
@@ -248,7 +248,7 @@ def test_a_raised_version_that_nobody_else_has_is_undone() -> None:
     assert [member.node.kraft_version for member in cluster.members] == [1, 1, 1]
 
 
-def test_a_controller_joins_by_itself_where_that_is_wanted() -> None:
+def test_controller_joins_automatically_with_auto_join() -> None:
     cluster = RaftCluster(5, 3, voters=1, auto_join=True)
     for member in cluster.members:
         member.start()
@@ -261,7 +261,7 @@ def test_a_controller_joins_by_itself_where_that_is_wanted() -> None:
     assert len(leader_of(cluster).node.voters) == 3
 
 
-def test_a_voter_that_listens_elsewhere_says_so(cluster: RaftCluster) -> None:
+def test_voter_reports_a_changed_endpoint(cluster: RaftCluster) -> None:
     leader = leader_of(cluster).node_id
     mover = next(member for member in cluster.members[:3] if member.node_id != leader)
     mover.port = 7777
@@ -272,10 +272,10 @@ def test_a_voter_that_listens_elsewhere_says_so(cluster: RaftCluster) -> None:
         assert member.node.voters.endpoint_of(mover.node_id) == ("h", 7777)
     records = leader_of(cluster).log.log_end_offset
     cluster.run(cluster.now_ms + 6000)
-    assert leader_of(cluster).log.log_end_offset == records, "it is said once"
+    assert leader_of(cluster).log.log_end_offset == records, "the update is written only once"
 
 
-def test_a_leader_that_listens_elsewhere_begins_with_it() -> None:
+def test_new_leader_records_its_changed_endpoint() -> None:
     cluster = RaftCluster(1, 1, voters=1)
     only = cluster.members[0]
     only.start()
@@ -300,7 +300,7 @@ def test_a_leader_that_listens_elsewhere_begins_with_it() -> None:
         ({}, ErrorCode.NONE),
     ],
 )
-def test_updates_that_do_not_hold(
+def test_invalid_voter_update_is_rejected(
     cluster: RaftCluster, change: dict[str, Any], code: ErrorCode
 ) -> None:
     request = UpdateRaftVoterRequest(
@@ -327,10 +327,10 @@ def test_updates_that_do_not_hold(
         (50, 100, ErrorCode.INVALID_VOTER_KEY),
     ],
 )
-def test_who_is_not_meant_says_so(
+def test_request_for_another_voter_key_is_rejected(
     cluster: RaftCluster, wrong_id: int, directory: int, code: ErrorCode
 ) -> None:
-    """A node whose disk was replaced is not the voter that a peer believes to speak to."""
+    """A node whose disk was replaced is not the voter that its peers are addressing."""
     leader = leader_of(cluster)
     me, epoch = leader.node_id, leader.node.epoch
     directory_id = UUID(int=directory + me if directory == 100 else directory)
@@ -350,7 +350,7 @@ def test_who_is_not_meant_says_so(
     )
     request = VoteRequest(voter_id=me + wrong_id, topics=[VoteRequestTopicData(partitions=[wish])])
     assert ask(cluster, request).topics[0].partitions[0].error_code == code
-    # What cannot be a candidate's log is refused before that.
+    # An impossible candidate log is rejected before the voter key is checked.
     wish.last_offset_epoch = epoch
     answer = ask(cluster, request)
     assert answer.topics[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST

@@ -1,4 +1,4 @@
-"""Which cluster an empty disk is for: asked of a controller, or derived from the voters."""
+"""Tests how a node with empty directories discovers or derives its cluster id."""
 
 from __future__ import annotations
 
@@ -31,13 +31,17 @@ def test_nodes_with_the_same_voters_derive_the_same_cluster() -> None:
     assert derived_cluster_id(one) != derived_cluster_id(parse_voters("1@a:9093,2@b:9094"))
 
 
-async def test_a_controller_that_is_there_is_asked(stage: ControllerStage, tmp_path: Path) -> None:
+async def test_cluster_id_is_fetched_from_a_running_controller(
+    stage: ControllerStage, tmp_path: Path
+) -> None:
     voters = f"2@127.0.0.1:9093,3@127.0.0.1:{free_port()},1@127.0.0.1:{stage.port}"
     settings = node_settings(tmp_path, node_id="2", controller_quorum_voters=voters)
     assert await find_cluster_id(settings, ChannelBuilder()) == stage.node.storage.cluster_id
 
 
-async def test_where_nobody_answers_the_voters_say_it(tmp_path: Path) -> None:
+async def test_cluster_id_is_derived_from_the_voters_if_no_controller_responds(
+    tmp_path: Path,
+) -> None:
     voters = f"2@127.0.0.1:9093,3@127.0.0.1:{free_port()}"
     settings = node_settings(tmp_path, node_id="2", controller_quorum_voters=voters)
     assert await find_cluster_id(settings, ChannelBuilder()) == derived_cluster_id(
@@ -45,9 +49,7 @@ async def test_where_nobody_answers_the_voters_say_it(tmp_path: Path) -> None:
     )
 
 
-async def test_who_does_not_vote_waits_for_a_controller(
-    stage: ControllerStage, tmp_path: Path
-) -> None:
+async def test_non_voter_waits_for_a_controller(stage: ControllerStage, tmp_path: Path) -> None:
     servers = f"127.0.0.1:{free_port()}"
     for quorum in (
         {"controller_quorum_bootstrap_servers": servers},

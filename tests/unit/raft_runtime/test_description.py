@@ -1,4 +1,4 @@
-"""DescribeQuorum: what the leader of the quorum tells about it."""
+"""Tests the quorum leader's DescribeQuorum responses."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def test_a_sole_voter_leads_and_is_caught_up(make_node: Any, version: int)
         assert voter.last_fetch_timestamp == voter.last_caught_up_timestamp
 
 
-async def test_nodes_are_where_they_registered_unless_the_voters_tell(make_node: Any) -> None:
+async def test_endpoints_come_from_the_voter_set_or_else_the_registration(make_node: Any) -> None:
     node = await make_node(controller_quorum_voters="1@localhost:0")
     listener = Listener(name="CONTROLLER", host="h", port=9093)
     request = ControllerRegistrationRequest(
@@ -74,7 +74,7 @@ async def test_nodes_are_where_they_registered_unless_the_voters_tell(make_node:
 
 
 @pytest.mark.parametrize("version", range(3))
-async def test_no_other_partition_has_a_quorum(make_node: Any, version: int) -> None:
+async def test_other_partitions_are_unknown(make_node: Any, version: int) -> None:
     node = await make_node()
     answer = await describe(node, version, (METADATA, 0), ("orders", 1))
     found = [
@@ -89,13 +89,15 @@ async def test_no_other_partition_has_a_quorum(make_node: Any, version: int) -> 
     ("index", "code"),
     [(0, ErrorCode.NOT_LEADER_OR_FOLLOWER), (1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)],
 )
-def test_who_does_not_lead_knows_which_partition_there_is(index: int, code: ErrorCode) -> None:
+def test_non_leader_distinguishes_the_metadata_partition_from_others(
+    index: int, code: ErrorCode
+) -> None:
     asked = DescribeQuorumRequestTopicData(
         topic_name=METADATA,
         partitions=[DescribeQuorumRequestPartitionData(partition_index=index)],
     )
     request = DescribeQuorumRequest(topics=[asked])
-    context: Any = None  # the answer is the same whoever asks
+    context: Any = None  # The response does not depend on the caller.
     refusal = refuse_description(context, request, KafkaError(ErrorCode.NOT_CONTROLLER))
     (partition,) = refusal.topics[0].partitions
     assert (partition.error_code, partition.error_message) == (code, code.message)

@@ -1,4 +1,4 @@
-"""The hosted quorum: what is committed, published, and found again after any kind of end."""
+"""Tests that `RaftManager` commits and publishes metadata, and recovers it after a restart."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.metadata_records import encode_record
@@ -27,7 +28,7 @@ def log_file(path: Path) -> Path:
 
 
 def names(node: Any) -> list[str]:
-    """The record types of the log in order, control batches as `-`."""
+    """Return the record types in the log, in order, with `-` for each control batch."""
     log = open_metadata_log(node.settings, node.disk, node.storage.metadata_log, 1)
     found = []
     for batch in read_batches(log, 0):
@@ -37,7 +38,7 @@ def names(node: Any) -> list[str]:
     return found
 
 
-async def test_a_new_cluster(make_node: Any, tmp_path: Path) -> None:
+async def test_new_cluster_is_bootstrapped(make_node: Any, tmp_path: Path) -> None:
     node = await make_node()
     image = node.quorum.image
     assert node.quorum.is_leader
@@ -71,7 +72,7 @@ async def test_both_images_agree_once_all_is_committed(make_node: Any) -> None:
     assert node.quorum.image.offset == node.controller.image.offset
 
 
-async def test_what_is_committed_is_published_as_image_and_delta(make_node: Any) -> None:
+async def test_committed_records_are_published_as_image_and_delta(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     published: list[tuple[int, set[str]]] = []
@@ -85,7 +86,7 @@ async def test_what_is_committed_is_published_as_image_and_delta(make_node: Any)
     assert published == [(node.quorum.image.offset, {"orders"})]
 
 
-async def test_a_restart_leads_a_new_epoch_and_knows_everything(make_node: Any) -> None:
+async def test_restart_starts_a_new_epoch_with_the_same_metadata(make_node: Any) -> None:
     first = await make_node()
     await first.register()
     await first.create("orders", 2)
@@ -99,7 +100,7 @@ async def test_a_restart_leads_a_new_epoch_and_knows_everything(make_node: Any) 
     assert sorted(second.quorum.image.topics) == ["orders", "other"]
 
 
-async def test_a_crash_keeps_what_was_answered(make_node: Any) -> None:
+async def test_acknowledged_changes_survive_a_crash(make_node: Any) -> None:
     first = await make_node()
     await first.register()
     await first.create("orders")
@@ -108,7 +109,7 @@ async def test_a_crash_keeps_what_was_answered(make_node: Any) -> None:
     assert list(second.quorum.image.topics) == ["orders"]
 
 
-async def test_a_torn_tail_is_cut(make_node: Any, tmp_path: Path) -> None:
+async def test_torn_tail_is_truncated(make_node: Any, tmp_path: Path) -> None:
     first = await make_node()
     await first.register()
     await first.create("kept")
@@ -122,16 +123,14 @@ async def test_a_torn_tail_is_cut(make_node: Any, tmp_path: Path) -> None:
     assert sorted(second.quorum.image.topics) == ["kept", "torn"]
 
 
-async def test_a_lost_quorum_state_does_not_go_back_in_epochs(
-    make_node: Any, tmp_path: Path
-) -> None:
+async def test_lost_quorum_state_does_not_reuse_an_epoch(make_node: Any, tmp_path: Path) -> None:
     await (await make_node()).stop()
     (log_file(tmp_path).parent / "quorum-state").unlink()
     second = await make_node()
     assert second.quorum.node.epoch == 2
 
 
-async def test_a_broken_quorum_state_is_named(make_node: Any, tmp_path: Path) -> None:
+async def test_corrupt_quorum_state_is_named_in_the_error(make_node: Any, tmp_path: Path) -> None:
     await (await make_node()).stop()
     (log_file(tmp_path).parent / "quorum-state").write_bytes(b"{")
     with pytest.raises(StorageError, match="quorum-state"):
@@ -152,13 +151,13 @@ async def test_dynamic_voters(make_node: Any) -> None:
     assert second.quorum.node.kraft_version == 1
 
 
-async def test_voters_in_the_log_outrank_the_settings(make_node: Any) -> None:
+async def test_voters_in_the_log_override_the_settings(make_node: Any) -> None:
     await (await make_node(controller_quorum_bootstrap_servers="localhost:9093")).stop()
     node = await make_node()
     assert node.quorum.node.kraft_version == 1
 
 
-async def test_a_log_that_begins_behind_a_snapshot(make_node: Any, tmp_path: Path) -> None:
+async def test_log_that_starts_after_a_snapshot_requires_it(make_node: Any, tmp_path: Path) -> None:
     first = await make_node()
     await first.register()
     await first.create("orders", 2)
@@ -197,7 +196,7 @@ async def test_a_cluster_of_a_later_version_is_refused(make_node: Any) -> None:
         await make_node()
 
 
-async def test_appends_share_an_fsync_while_one_is_under_way(make_node: Any) -> None:
+async def test_concurrent_appends_share_an_fsync(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     node.disk.let_flush.clear()
@@ -206,7 +205,7 @@ async def test_appends_share_an_fsync_while_one_is_under_way(make_node: Any) -> 
     creations = [asyncio.ensure_future(node.create(f"topic-{n}")) for n in range(20)]
     await node.disk.flush_asked.wait()
     node.disk.let_flush.set()
-    assert all(result.error_code == 0 for result in await asyncio.gather(*creations))
+    assert all(result.error_code == ErrorCode.NONE for result in await asyncio.gather(*creations))
     assert node.disk.flushes - before <= 3
 
 
@@ -225,14 +224,14 @@ async def test_nothing_is_visible_before_it_is_flushed(make_node: Any) -> None:
     assert node.quorum.image.offset == last_offset
 
 
-async def test_a_failed_flush_ends_the_quorum(make_node: Any) -> None:
+async def test_failed_flush_stops_the_quorum(make_node: Any) -> None:
     node = await make_node()
     await node.register()
     node.disk.fault = OSError(errno.EIO, "no more")
     with pytest.raises(KafkaError) as refused:
         await node.create("orders")
     assert refused.value.code is ErrorCode.NOT_CONTROLLER
-    await asyncio.sleep(0)
+    await eventually(lambda: node.failures)
     assert [type(error) for error in node.failures] == [OSError]
     assert not node.quorum.is_leader
     assert "orders" not in node.quorum.image.topics
@@ -241,18 +240,17 @@ async def test_a_failed_flush_ends_the_quorum(make_node: Any) -> None:
     assert later.value.code is ErrorCode.NOT_CONTROLLER
 
 
-async def test_a_failed_append_leaves_no_half_decision(make_node: Any, tmp_path: Path) -> None:
+async def test_failed_append_leaves_no_partial_decision(make_node: Any, tmp_path: Path) -> None:
     node = await make_node()
     await node.register()
     node.quorum._log.log.segments.active.file.close()
     with pytest.raises(KafkaError) as refused:
         await node.create("orders")
-    assert refused.value.code is ErrorCode.NOT_CONTROLLER  # so the next controller is asked
+    # The client will try the next controller.
+    assert refused.value.code is ErrorCode.NOT_CONTROLLER
     assert "orders" not in node.controller.image.topics
-    # The machine and its log disagree now: the node must not go on.
-    async with asyncio.timeout(10):
-        while not node.failures:  # noqa: ASYNC110  # the scope tells it some turns later
-            await asyncio.sleep(0)
+    # The state machine and its log now disagree, so the node must fail.
+    await eventually(lambda: node.failures)
     assert [type(error) for error in node.failures] == [OSError]
     with pytest.raises(KafkaError) as later:
         await node.create("other")

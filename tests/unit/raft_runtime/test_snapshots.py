@@ -1,4 +1,4 @@
-"""Snapshots of the metadata: when they are written, what they hold, what goes with old ones."""
+"""Tests when metadata snapshots are written, what they contain, and their retention."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.waiting import eventually
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.metadata_records import decode_record
 from minikafka.protocol.records.metadata.begin_transaction_record import BeginTransactionRecord
 from minikafka.protocol.records.metadata.end_transaction_record import EndTransactionRecord
@@ -26,7 +27,7 @@ def settings(between: int, **more: str) -> dict[str, str]:
     return {"metadata.log.max.record.bytes.between.snapshots": str(between), **more}
 
 
-async def test_enough_new_records_make_a_snapshot_of_all(make_node: Any, tmp_path: Path) -> None:
+async def test_enough_new_records_trigger_a_snapshot(make_node: Any, tmp_path: Path) -> None:
     node = await make_node(**settings(2000))
     await node.register()
     for number in range(12):
@@ -42,7 +43,7 @@ async def test_enough_new_records_make_a_snapshot_of_all(make_node: Any, tmp_pat
     assert held.voters is None
 
 
-async def test_time_makes_a_snapshot_of_what_has_changed_only(
+async def test_interval_triggers_a_snapshot_only_after_a_change(
     make_node: Any, tmp_path: Path
 ) -> None:
     node = await make_node()
@@ -57,11 +58,11 @@ async def test_time_makes_a_snapshot_of_what_has_changed_only(
     assert snapshots(tmp_path) == [first]
 
 
-async def test_it_names_the_voters_of_its_moment(make_node: Any, tmp_path: Path) -> None:
+async def test_snapshot_has_the_voters_as_of_its_offset(make_node: Any, tmp_path: Path) -> None:
     node = await make_node(controller_quorum_bootstrap_servers="localhost:9093")
     await node.register()
     (voter,) = node.quorum.node.voters
-    # A record of another voter that nothing commits, and of which the snapshot tells nothing.
+    # Add an uncommitted voter change, which the snapshot must not include.
     history = node.quorum.node._quorum.voter_set_history
     history.add(node.quorum.log_end_offset, history.voters.with_voter(Voter(9)), None)
     await node.age_clock.advance(3_600_001)
@@ -71,7 +72,7 @@ async def test_it_names_the_voters_of_its_moment(make_node: Any, tmp_path: Path)
     assert (held.kraft_version, held.voters) == (1, VoterSet([voter]))
 
 
-async def test_the_next_start_reads_the_snapshot_and_what_follows(
+async def test_restart_loads_the_snapshot_and_the_following_records(
     make_node: Any, tmp_path: Path
 ) -> None:
     first = await make_node(**settings(3000))
@@ -126,20 +127,18 @@ async def test_retention_frees_the_disk_and_does_not_delay_the_next_snapshot(
     assert not list(snapshots(tmp_path)[0].parent.glob(f"{0:020}.log*"))
 
 
-async def test_a_disk_that_does_not_take_it_costs_nothing_else(
-    make_node: Any, tmp_path: Path
-) -> None:
+async def test_failed_snapshot_write_is_not_fatal(make_node: Any, tmp_path: Path) -> None:
     node = await make_node(**settings(1500))
     await node.register()
     blocked = tmp_path / "data/__cluster_metadata-0"
     node.quorum._snapshots._directory = str(blocked / "missing")
     for number in range(12):
         await node.create(f"topic-{number}", 4)
-    assert (await node.create("goes-on")).error_code == 0
+    assert (await node.create("goes-on")).error_code == ErrorCode.NONE
     assert not node.failures
 
 
-async def test_none_is_taken_in_the_middle_of_a_transaction(make_node: Any, tmp_path: Path) -> None:
+async def test_no_snapshot_is_taken_during_a_transaction(make_node: Any, tmp_path: Path) -> None:
     node = await make_node(**settings(1))
     await eventually(lambda: snapshots(tmp_path) and node.quorum._snapshots._writing.done())
     before = snapshots(tmp_path)

@@ -1,4 +1,4 @@
-"""Three voters on real directories and sockets, and what they answer to whom they do not know."""
+"""Tests a quorum of three voters on real directories and sockets."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ from minikafka.server.raft_core.election_messages import vote_request
 from minikafka.server.raft_core.fetch_messages import fetch_request, fetch_snapshot_request
 
 Voters = dict[int, QuorumProcess]
-STRANGER = (9, UUID(int=9))
+UNKNOWN_REPLICA = (9, UUID(int=9))
 
 
 def first_fetch(cluster_id: str | None, epoch: int, *, max_wait_ms: int) -> FetchRequest:
-    """What a replica that has nothing asks a leader of this epoch for."""
+    """Build the Fetch request that a replica with an empty log would send."""
     return fetch_request(
         cluster_id,
-        STRANGER,
+        UNKNOWN_REPLICA,
         epoch=epoch,
         offset=0,
         last_epoch=0,
@@ -41,7 +41,7 @@ def first_fetch(cluster_id: str | None, epoch: int, *, max_wait_ms: int) -> Fetc
 
 
 class Quorum:
-    """The running ones by id, and how to start one."""
+    """Starts and stops three voters. `running` holds the running voters by id."""
 
     def __init__(self, path: Path) -> None:
         self.addresses = {node_id: ("127.0.0.1", free_port()) for node_id in (1, 2, 3)}
@@ -61,8 +61,7 @@ class Quorum:
         return next((p for p in self.running.values() if p.quorum.is_leader), None)
 
     async def elected(self) -> QuorumProcess:
-        await eventually(self.leader)
-        leader = self.leader()
+        leader = await eventually(self.leader)
         assert leader is not None
         return leader
 
@@ -81,7 +80,7 @@ async def quorum(tmp_path: Path) -> AsyncIterator[Quorum]:
         await made.running.pop(node_id).stop(resign=False)
 
 
-async def test_a_stopped_leader_is_followed_by_another_and_catches_up_again(
+async def test_stopped_leader_is_replaced_and_catches_up_after_restart(
     quorum: Quorum,
 ) -> None:
     first = await quorum.elected()
@@ -100,7 +99,7 @@ async def test_a_stopped_leader_is_followed_by_another_and_catches_up_again(
     assert not any(process.failures for process in quorum.running.values())
 
 
-async def test_the_last_one_has_nobody_to_hand_over_to(quorum: Quorum) -> None:
+async def test_last_voter_resigns_without_waiting_for_a_successor(quorum: Quorum) -> None:
     last = (await quorum.elected()).quorum
     others = [node_id for node_id in quorum.running if node_id != last.node_id]
     assert await last.may_have_majority()
@@ -112,12 +111,12 @@ async def test_the_last_one_has_nobody_to_hand_over_to(quorum: Quorum) -> None:
         await last.resign(1000)
 
 
-async def test_what_strangers_are_told(quorum: Quorum) -> None:
+async def test_responses_to_unknown_nodes(quorum: Quorum) -> None:
     leader = (await quorum.elected()).quorum
     channel = await quorum.open(leader.node_id)
     vote = vote_request(
         "another-cluster-000000",
-        STRANGER,
+        UNKNOWN_REPLICA,
         (-1, UUID(int=0)),
         epoch=1,
         last_epoch=0,
@@ -128,16 +127,16 @@ async def test_what_strangers_are_told(quorum: Quorum) -> None:
         ErrorCode.INCONSISTENT_CLUSTER_ID
     )
     fetch = first_fetch(CLUSTER_ID, leader.leader_epoch, max_wait_ms=0)
-    told = await channel.call(fetch, FetchResponse, 10)
-    (partition,) = told.responses[0].partitions
-    assert partition.error_code == 0
+    response = await channel.call(fetch, FetchResponse, 10)
+    (partition,) = response.responses[0].partitions
+    assert partition.error_code == ErrorCode.NONE
     assert partition.records
     fetch.topics[0].topic_id = UUID(int=77)
-    told = await channel.call(fetch, FetchResponse, 10)
-    assert told.error_code == ErrorCode.INVALID_REQUEST
+    response = await channel.call(fetch, FetchResponse, 10)
+    assert response.error_code == ErrorCode.INVALID_REQUEST
     snapshot = fetch_snapshot_request(
         CLUSTER_ID,
-        STRANGER,
+        UNKNOWN_REPLICA,
         epoch=leader.leader_epoch,
         snapshot=(77, 1),
         position=0,
@@ -148,15 +147,15 @@ async def test_what_strangers_are_told(quorum: Quorum) -> None:
     channel.close()
 
 
-async def test_who_does_not_lead_names_the_leader(quorum: Quorum) -> None:
+async def test_follower_names_the_leader_in_its_fetch_error(quorum: Quorum) -> None:
     leader = (await quorum.elected()).quorum
     others = [p.quorum for p in quorum.running.values() if p.quorum is not leader]
     await eventually(lambda: all(other.leader_id == leader.node_id for other in others))
     channel = await quorum.open(others[0].node_id)
     fetch = first_fetch(None, leader.leader_epoch, max_wait_ms=500)
-    told = await channel.call(fetch, FetchResponse, 10)
-    (partition,) = told.responses[0].partitions
+    response = await channel.call(fetch, FetchResponse, 10)
+    (partition,) = response.responses[0].partitions
     assert partition.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert partition.current_leader.leader_id == leader.node_id
-    assert [(e.host, e.port) for e in told.node_endpoints] == [quorum.addresses[leader.node_id]]
+    assert [(e.host, e.port) for e in response.node_endpoints] == [quorum.addresses[leader.node_id]]
     channel.close()

@@ -1,4 +1,4 @@
-"""Formatting, and whose directory this is."""
+"""Tests formatting log directories and checking which node and cluster they belong to."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def prepare(*paths: Path, seed: int = 1, cluster_id: str | None = None, **settin
     return prepare_storage(parsed, LocalDisk(), Random(seed), wall_ms=1000, cluster_id=cluster_id)
 
 
-def test_a_sole_voter_invents_the_cluster(tmp_path: Path) -> None:
+def test_sole_voter_generates_the_cluster_id(tmp_path: Path) -> None:
     storage = prepare(tmp_path / "a")
     assert len(storage.cluster_id) == 22
     (directory_id,) = storage.directory_ids.values()
@@ -54,7 +54,7 @@ def test_a_sole_voter_invents_the_cluster(tmp_path: Path) -> None:
     assert storage.metadata_directory_id == directory_id
 
 
-def test_what_is_formatted_once_stays(tmp_path: Path) -> None:
+def test_formatted_directory_keeps_its_ids(tmp_path: Path) -> None:
     first = prepare(tmp_path / "a")
     second = prepare(tmp_path / "a", seed=2)
     assert second.cluster_id == first.cluster_id
@@ -90,7 +90,7 @@ def test_directories_of_two_clusters_are_refused(tmp_path: Path) -> None:
         prepare(tmp_path / "a", tmp_path / "b")
 
 
-def test_a_further_directory_joins_the_cluster(tmp_path: Path) -> None:
+def test_additional_directory_gets_the_same_cluster_id(tmp_path: Path) -> None:
     first = prepare(tmp_path / "a")
     both = prepare(tmp_path / "a", tmp_path / "b", seed=2)
     assert both.cluster_id == first.cluster_id
@@ -105,14 +105,14 @@ def test_an_empty_metadata_directory_is_not_a_new_cluster(tmp_path: Path) -> Non
         prepare(tmp_path / "c", tmp_path / "b")
 
 
-def test_partitions_without_metadata_are_not_given_up(tmp_path: Path) -> None:
+def test_partitions_without_a_metadata_log_fail_startup(tmp_path: Path) -> None:
     prepare(tmp_path / "a")
     (tmp_path / "a/orders-0").mkdir()
     with pytest.raises(StorageError, match=r"the metadata log is missing.*orders-0"):
         prepare(tmp_path / "a")
 
 
-def test_the_metadata_log_may_have_a_directory_of_its_own(tmp_path: Path) -> None:
+def test_metadata_log_can_have_a_separate_directory(tmp_path: Path) -> None:
     storage = prepare(tmp_path / "a", metadata_log_dir=str(tmp_path / "m"))
     assert list(storage.directory_ids) == [f"{tmp_path}/a"]
     assert storage.metadata_log == f"{tmp_path}/m/__cluster_metadata-0"
@@ -120,7 +120,7 @@ def test_the_metadata_log_may_have_a_directory_of_its_own(tmp_path: Path) -> Non
     assert (tmp_path / "m/bootstrap.checkpoint").exists()
 
 
-def test_a_directory_without_an_id_gets_one_for_life(tmp_path: Path) -> None:
+def test_directory_without_an_id_gets_a_permanent_id(tmp_path: Path) -> None:
     (tmp_path / "meta.properties").write_text("node.id=1\ncluster.id=c\nversion=1\n")
     first = prepare(tmp_path)
     assert first.cluster_id == "c"
@@ -128,7 +128,7 @@ def test_a_directory_without_an_id_gets_one_for_life(tmp_path: Path) -> None:
     assert not (tmp_path / "bootstrap.checkpoint").exists()
 
 
-def test_a_directory_from_the_time_of_zookeeper_is_taken(tmp_path: Path) -> None:
+def test_zookeeper_era_directory_is_accepted(tmp_path: Path) -> None:
     (tmp_path / "meta.properties").write_text("version=0\nbroker.id=1\ncluster.id=c\n")
     first = prepare(tmp_path)
     assert first.cluster_id == "c"
@@ -145,13 +145,13 @@ def test_a_directory_from_the_time_of_zookeeper_is_taken(tmp_path: Path) -> None
         "version=2\nnode.id=1\ncluster.id=c\n",
     ],
 )
-def test_a_strange_meta_properties_is_named(tmp_path: Path, text: str) -> None:
+def test_invalid_meta_properties_is_named_in_the_error(tmp_path: Path, text: str) -> None:
     (tmp_path / "meta.properties").write_text(text)
     with pytest.raises(StorageError, match=r"meta\.properties"):
         prepare(tmp_path)
 
 
-def test_one_of_several_voters_must_be_told_the_cluster(tmp_path: Path) -> None:
+def test_one_of_several_voters_needs_a_cluster_id(tmp_path: Path) -> None:
     voters = "1@localhost:9093,2@localhost:9094"
     with pytest.raises(StorageError, match="cluster id must be specified"):
         prepare(tmp_path / "a", controller_quorum_voters=voters)
@@ -171,7 +171,7 @@ def test_one_of_several_voters_must_be_told_the_cluster(tmp_path: Path) -> None:
         ("localhost:9093,localhost:9094", False),
     ],
 )
-def test_only_a_node_that_names_nobody_else_decides_alone(
+def test_node_is_sole_voter_only_if_it_lists_no_other_server(
     tmp_path: Path, servers: str, is_sole: bool
 ) -> None:
     parsed = settings_of(
@@ -183,10 +183,10 @@ def test_only_a_node_that_names_nobody_else_decides_alone(
     prepare_storage(parsed, disk, Random(1), wall_ms=1, cluster_id="told")
     assert not lacks_cluster_id(parsed, disk)
     voters = "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint"
-    assert (tmp_path / voters).exists() is is_sole, "who joins others does not say who votes"
+    assert (tmp_path / voters).exists() is is_sole, "only a sole voter writes the initial voter set"
 
 
-def test_a_mere_broker_begins_nothing(tmp_path: Path) -> None:
+def test_broker_only_node_writes_no_bootstrap_metadata(tmp_path: Path) -> None:
     values = {
         "node_id": "4",
         "process_roles": "broker",
@@ -225,7 +225,7 @@ def test_bootstrap_records(tmp_path: Path) -> None:
         read_bootstrap(LocalDisk(), str(tmp_path))
 
 
-def test_dynamic_voters_are_left_in_a_snapshot(tmp_path: Path) -> None:
+def test_dynamic_voters_are_written_to_a_snapshot(tmp_path: Path) -> None:
     storage = prepare(
         tmp_path,
         controller_quorum_voters="",

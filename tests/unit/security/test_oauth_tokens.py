@@ -1,4 +1,4 @@
-"""Which tokens get in, and how keys and a node's own tokens come from a provider."""
+"""Tests OAuth token validation, and fetching keys and tokens from a provider."""
 
 import asyncio
 import json
@@ -40,7 +40,7 @@ def key_set(*ids: str, **fields: str) -> bytes:
 
 
 def token(key: str = "ec", header: dict[str, str] | None = None, **claims: Any) -> str:
-    """A claim that is None is left out."""
+    """Return a signed token. Claims whose value is None are omitted."""
     usual = {"sub": "alice", "iat": NOW_S - 100, "exp": NOW_S + 100, "aud": "kafka", "iss": "shop"}
     content = json.dumps({k: v for k, v in (usual | claims).items() if v is not None}).encode()
     algorithm = "ES256" if key == "ec" else "PS256"
@@ -50,7 +50,7 @@ def token(key: str = "ec", header: dict[str, str] | None = None, **claims: Any) 
 
 
 class Listener:
-    """The OAUTHBEARER of a node's listener."""
+    """Authenticates tokens against the OAUTHBEARER mechanism of a node's listener."""
 
     def __init__(self, scope: Scope, values: dict[str, str]) -> None:
         settings = BrokerSettings.parse(SETTINGS | values)
@@ -63,14 +63,16 @@ class Listener:
         outcome = server.evaluate(next(oauth_bearer(text, {"a": "b"})), NOW_S * 1000)
         if isinstance(outcome, Authenticated):
             return outcome.principal.name
-        with pytest.raises(SaslAuthenticationError) as raised:  # not even with a good token
+        with pytest.raises(SaslAuthenticationError) as raised:  # Even a valid token now fails.
             server.evaluate(next(oauth_bearer(token(), {})), NOW_S * 1000)
         assert raised.value.client_message.encode() == outcome
         assert text not in str(raised.value)
         return None
 
 
-async def checking(scope: Scope, url: str, more: dict[str, str] | None = None) -> Listener:
+async def validating_listener(
+    scope: Scope, url: str, more: dict[str, str] | None = None
+) -> Listener:
     values = {
         OWN + "sasl.server.callback.handler.class": JWT_VALIDATOR,
         "sasl.oauthbearer.jwks.endpoint.url": url,
@@ -93,7 +95,7 @@ async def scope() -> AsyncIterator[Scope]:
 
 
 class Provider:
-    """Answers with what is put into `answers`, and keeps a request waiting until there is one."""
+    """A fake OAuth provider that responds from the `answers` queue, and waits while it is empty."""
 
     url: str
 
@@ -130,11 +132,11 @@ async def provider(scope: Scope, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     server.close()
 
 
-async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
+async def test_only_signed_current_tokens_for_this_audience_are_accepted(
     scope: Scope, tmp_path: Path
 ) -> None:
     (tmp_path / "keys").write_bytes(key_set("rsa", "ec"))
-    listener = await checking(scope, f"file://{tmp_path}/keys")
+    listener = await validating_listener(scope, f"file://{tmp_path}/keys")
     good = [token(), token("rsa"), token(header={}), token(aud=["a", "events"])]
     good += [token(exp=NOW_S - 9), token(nbf=NOW_S + 9), token(exp=NOW_S + 0.5)]
     assert [listener.user_of(each) for each in good] == ["alice"] * len(good)
@@ -160,13 +162,13 @@ async def test_only_what_the_provider_signed_for_us_and_for_now_gets_in(
         listener.new_server().evaluate(as_another, NOW_S * 1000)
 
 
-async def test_a_file_of_keys_is_read_again_and_another_claim_may_name_the_user(
+async def test_key_file_is_reloaded_and_the_name_claim_is_configurable(
     scope: Scope, tmp_path: Path
 ) -> None:
     file = tmp_path / "keys"
     file.write_bytes(key_set("rsa"))
     more = {"sasl.oauthbearer.sub.claim.name": "name", "sasl.oauthbearer.expected.audience": ""}
-    listener = await checking(scope, f"file:{file}", more)
+    listener = await validating_listener(scope, f"file:{file}", more)
     bobs = token(name="bob", sub=None, aud=None)
     for content, user in [
         (key_set("ec"), "bob"),
@@ -176,18 +178,20 @@ async def test_a_file_of_keys_is_read_again_and_another_claim_may_name_the_user(
     ]:
         file.write_bytes(content)
         assert listener.user_of(bobs) == user
-    assert listener.user_of(token(name="bob")) is None  # it is for some audience
+    assert listener.user_of(token(name="bob")) is None  # This token names an audience.
 
 
-async def test_keys_are_fetched_beside_the_logins(scope: Scope, provider: Provider) -> None:
+async def test_keys_are_refreshed_without_blocking_authentication(
+    scope: Scope, provider: Provider
+) -> None:
     for answer in ((503, b""), (200, key_set("rsa"))):
         provider.answers.put_nowait(answer)
     more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": "1"}
-    listener = await checking(scope, provider.url, more)
+    listener = await validating_listener(scope, provider.url, more)
     assert [(await provider.requests.get())[:15] for _ in range(2)] == [b"GET /realm?x=1 "] * 2
 
     async def after(answer: tuple[int, bytes]) -> list[str | None]:
-        """An unknown key has the provider asked; its next request shows the answer was taken."""
+        """Let the provider respond, wait for its next request, and return each key's user."""
         provider.answers.put_nowait(answer)
         listener.user_of(token(header={"kid": "unknown"}))
         await provider.requests.get()
@@ -195,16 +199,16 @@ async def test_keys_are_fetched_beside_the_logins(scope: Scope, provider: Provid
 
     assert listener.user_of(token()) is None
     await provider.requests.get()
-    assert listener.user_of(token("rsa")) == "alice"  # while the provider keeps us waiting
+    assert listener.user_of(token("rsa")) == "alice"  # The provider has not responded yet.
     assert await after((200, key_set("ec"))) == [None, "alice"]
     assert await after((404, b"")) == [None, "alice"]
     assert await after((200, b"<html>")) == [None, "alice"]
 
 
-async def test_a_withdrawn_key_goes_at_the_refresh(scope: Scope, provider: Provider) -> None:
+async def test_revoked_key_is_removed_on_refresh(scope: Scope, provider: Provider) -> None:
     provider.answers.put_nowait((200, key_set("ec")))
     more = {"sasl.oauthbearer.jwks.endpoint.refresh.ms": "10"}
-    listener = await checking(scope, provider.url, more)
+    listener = await validating_listener(scope, provider.url, more)
     assert listener.user_of(token()) == "alice"
     provider.answers.put_nowait((200, key_set()))
     for _ in range(3):
@@ -212,11 +216,11 @@ async def test_a_withdrawn_key_goes_at_the_refresh(scope: Scope, provider: Provi
     assert listener.user_of(token()) is None
 
 
-async def test_a_provider_that_is_down_ends_the_start(scope: Scope, provider: Provider) -> None:
+async def test_unavailable_provider_fails_startup(scope: Scope, provider: Provider) -> None:
     provider.answers.put_nowait((503, b""))
     more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "0"}
     with pytest.raises(SecurityConfigError, match="/realm cannot be read: HTTP 503"):
-        await checking(scope, provider.url, more)
+        await validating_listener(scope, provider.url, more)
 
 
 async def test_over_https_the_provider_must_be_trusted_by_the_jaas_entry(
@@ -231,9 +235,9 @@ async def test_over_https_the_provider_must_be_trusted_by_the_jaas_entry(
         url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/keys"
         more = {"sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "0"}
         with pytest.raises(SecurityConfigError, match="CERTIFICATE_VERIFY_FAILED"):
-            await checking(scope, url, more)
+            await validating_listener(scope, url, more)
         entry = f'{OAUTHBEARER} ssl.truststore.location="{tmp_path}/ca.pem";'
-        listener = await checking(scope, url, {OWN + "sasl.jaas.config": entry})
+        listener = await validating_listener(scope, url, {OWN + "sasl.jaas.config": entry})
         assert listener.user_of(token()) == "alice"
 
 
@@ -244,7 +248,7 @@ class SetClock(WallClock):
         return self.seconds * 1000
 
 
-async def test_a_node_gets_its_tokens_by_its_client_credentials(
+async def test_node_fetches_tokens_with_client_credentials(
     scope: Scope, provider: Provider
 ) -> None:
     values = {
@@ -272,7 +276,7 @@ async def test_a_node_gets_its_tokens_by_its_client_credentials(
         await retriever.token()
 
 
-async def test_without_a_validator_only_unsigned_tokens_get_in(scope: Scope) -> None:
+async def test_without_a_validator_only_unsigned_tokens_are_accepted(scope: Scope) -> None:
     entry = f"{OAUTHBEARER} unsecuredValidatorRequiredScope=write;"
     listener = Listener(scope, {OWN + "sasl.jaas.config": entry})
 

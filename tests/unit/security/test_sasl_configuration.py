@@ -1,4 +1,4 @@
-"""Where a listener's JAAS comes from, and which settings end the start."""
+"""Tests the lookup of a listener's JAAS entry, and the SASL settings that fail at startup."""
 
 from pathlib import Path
 
@@ -36,7 +36,7 @@ def mechanisms(values: dict[str, str], options: str = ""):
     ("own_section", "own_property", "user"),
     [("", "", "general"), ("client", "", "own"), ("client", "user_given=x", "given")],
 )
-async def test_the_property_goes_before_the_listeners_section_and_that_before_the_general_one(
+async def test_jaas_precedence_is_property_then_listener_section_then_general_section(
     own_section: str, own_property: str, user: str, tmp_path: Path
 ) -> None:
     (tmp_path / "jaas").write_text(
@@ -54,7 +54,7 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
 
 
 @pytest.mark.parametrize(
-    ("values", "said"),
+    ("values", "expected"),
     [
         ({"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, r"GSSAPI \(Kerberos\).* is not supported"),
         ({"sasl.enabled.mechanisms": "plain"}, "Use one of PLAIN"),
@@ -89,8 +89,8 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
         ),
     ],
 )
-async def test_what_cannot_be_followed_ends_the_start(values: dict[str, str], said: str) -> None:
-    with pytest.raises((SecurityConfigError, SettingError), match=said) as raised:
+async def test_invalid_settings_fail_startup(values: dict[str, str], expected: str) -> None:
+    with pytest.raises((SecurityConfigError, SettingError), match=expected) as raised:
         mechanisms(values)
     assert "hush" not in str(raised.value)
 
@@ -102,7 +102,7 @@ async def test_a_jaas_file_is_read_only_when_it_is_needed(tmp_path: Path) -> Non
         mechanisms({OF_PLAIN + JAAS: ""}, options)
 
 
-async def test_unsigned_tokens_that_are_enabled_later_are_warned_of_once(caplog) -> None:
+async def test_enabling_unsigned_tokens_dynamically_warns_once(caplog) -> None:
     settings = BrokerSettings.parse(SETTINGS | {"sasl.enabled.mechanisms": "PLAIN"})
     security = NodeSecurity(settings, WallClock(), Scope("test", print))
     for _ in range(2):
@@ -110,7 +110,7 @@ async def test_unsigned_tokens_that_are_enabled_later_are_warned_of_once(caplog)
     assert caplog.text.count("the listener CLIENT accepts unsigned tokens") == 1
 
 
-def test_the_address_of_a_provider_must_be_allowed() -> None:
+def test_provider_url_must_be_allowed() -> None:
     values = {JWKS: "file:/keys", OF_OAUTH + HANDLER: JWT_VALIDATOR}
     key = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
     require_allowed_urls(values, {key: "file:/other,file:/keys"})

@@ -1,4 +1,4 @@
-"""StandardAuthorizer's rules, and the ACLs that the controller makes and removes for it."""
+"""Tests StandardAuthorizer's rules, and the controller's creation and deletion of ACLs."""
 
 import random
 import uuid
@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
-from minikafka.protocol.errors import KafkaError
+from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from minikafka.protocol.principal import KafkaPrincipal
@@ -23,7 +23,7 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 
 def acl(text, **fields):
-    """`ALLOW alice READ shop`, on a topic; `shop…` is a prefix."""
+    """Build a topic ACL from text such as `ALLOW alice READ shop`. `shop…` means a prefix."""
     permission, user, operation, name = text.split()
     fields = {
         "resource_type": ResourceType.TOPIC,
@@ -91,13 +91,13 @@ class World:
         (["ALLOW alice ALL *…", acl("ALLOW alice ALL shop", resource_type=3)], ""),
     ],
 )
-def test_what_alice_may_do_with_the_topic_shop(acls, operations):
+def test_allowed_operations_on_a_topic(acls, operations):
     found = World(*acls).caller().authorized_operations(ResourceType.TOPIC, "shop")
     assert {each.name for each in AclOperation if found >> each & 1} == set(operations.split())
 
 
 @pytest.mark.parametrize("user", ["root", "CN=a,O=b"])
-def test_no_denial_stops_a_super_user(user):
+def test_deny_does_not_apply_to_super_users(user):
     assert World("DENY * ALL *").caller(user).may(Right.READ_TOPIC, "shop")
 
 
@@ -112,7 +112,7 @@ def test_no_denial_stops_a_super_user(user):
         ("fe80:0:0:0:0:0:0:ab", "fe80::ab%eth0", True),
     ],
 )
-def test_hosts_are_addresses_as_java_writes_them(in_acl, address, matches):
+def test_hosts_are_compared_in_java_notation(in_acl, address, matches):
     world = World(acl("ALLOW alice READ shop", host=in_acl))
     assert world.caller(host=address).may(Right.READ_TOPIC, "shop") == matches
     assert not world.caller(host="198.51.100.1").may(Right.READ_TOPIC, "shop")
@@ -131,21 +131,21 @@ def test_hosts_are_addresses_as_java_writes_them(in_acl, address, matches):
         (["ALLOW alice WRITE shop", "DENY alice WRITE *"], False),
     ],
 )
-def test_whether_there_is_any_topic_to_write_to(acls, expected):
+def test_permission_on_any_topic(acls, expected):
     assert World(*acls).caller().may_on_any(Right.WRITE_TOPIC) == expected
 
 
-def test_each_binding_fails_alone_and_none_is_stored_twice():
+def test_acl_errors_are_per_binding_and_duplicates_are_not_stored():
     world, good = World(), acl("ALLOW alice READ shop")
     bad = [{"resource_name": ""}, {"resource_type": 4}, {"principal": "alice"}]
     assert world.create(good, *(acl("ALLOW a READ b", **each) for each in bad), good) == [
-        0,
-        42,
-        42,
-        42,
-        0,
+        ErrorCode.NONE,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.NONE,
     ]
-    assert (world.create(good), len(world.controller.image.acls)) == ([0], 1)
+    assert (world.create(good), len(world.controller.image.acls)) == ([ErrorCode.NONE], 1)
     with pytest.raises(KafkaError, match="UNKNOWN_SERVER_ERROR"):
         world.create(acl("ALLOW bob READ shop"), acl("ALLOW alice ANY shop"))
 
@@ -169,7 +169,7 @@ def test_each_binding_fails_alone_and_none_is_stored_twice():
         ({"resource_type_filter": ResourceType.GROUP}, ""),
     ],
 )
-def test_what_a_filter_removes(wanted, removed):
+def test_delete_filters_remove_the_matching_acls(wanted, removed):
     world = World(
         "ALLOW a ALL *",
         "ALLOW a READ s…",
@@ -187,7 +187,7 @@ def test_what_a_filter_removes(wanted, removed):
     assert len(world.controller.image.acls) == 5 - len(removed.split())
 
 
-def test_a_copy_of_the_image_keeps_its_own_acls():
+def test_image_copy_has_independent_acls():
     world = World("ALLOW alice READ sh…")
     copy = world.controller.image.copy()
     copy.acls.remove(next(iter(copy.acls)))
@@ -195,7 +195,7 @@ def test_a_copy_of_the_image_keeps_its_own_acls():
     assert copy.acls.applying_to(ResourceType.TOPIC, "shop") == []
 
 
-def test_refusals_cannot_flood_the_log(caplog):
+def test_denials_cannot_flood_the_log(caplog):
     caplog.set_level("INFO", "minikafka.authorizer")
     world = World()
     for number in range(2 * MAX_LINES_PER_WINDOW):

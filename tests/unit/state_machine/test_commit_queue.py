@@ -1,4 +1,4 @@
-"""Waiting for a commit: in order, all of what has passed, nothing else."""
+"""Tests that `CommitQueue` releases exactly the committed entries, in order."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def queue() -> CommitQueue[str]:
     return made
 
 
-def test_what_is_committed_leaves_in_order(queue: CommitQueue[str]) -> None:
+def test_committed_entries_are_returned_in_order(queue: CommitQueue[str]) -> None:
     assert queue.take_committed(2) == []
     assert queue.take_committed(4) == ["a", "b"]
     assert len(queue) == 1
@@ -21,12 +21,12 @@ def test_what_is_committed_leaves_in_order(queue: CommitQueue[str]) -> None:
     assert not queue
 
 
-def test_an_entry_cannot_overtake(queue: CommitQueue[str]) -> None:
+def test_decreasing_offset_is_rejected(queue: CommitQueue[str]) -> None:
     with pytest.raises(AssertionError):
         queue.add(4, "d")
 
 
-def test_the_first_can_give_up_before_its_commit(queue: CommitQueue[str]) -> None:
+def test_oldest_entry_can_be_removed_before_its_commit(queue: CommitQueue[str]) -> None:
     assert queue.first == "a"
     assert queue.take() == "a"
     assert queue.first == "b"

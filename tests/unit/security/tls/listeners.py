@@ -1,4 +1,4 @@
-"""A server with one TLS listener, made from settings; and a client that drives TLS by hand."""
+"""Test helpers: a server with one TLS listener, and a client that drives TLS manually."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ MUTUAL = BROKER.inline() | TRUSTING | {"ssl.client.auth": "required"}
 
 
 def settings_of(values: Mapping[str, str]) -> BrokerSettings:
-    """Of a node whose listener CLIENT has TLS."""
+    """Return the settings of a node whose CLIENT listener uses TLS."""
     listeners = {
         "listeners": "CLIENT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
         "listener.security.protocol.map": "CLIENT:SSL,PLAINTEXT:PLAINTEXT",
@@ -30,12 +30,12 @@ def settings_of(values: Mapping[str, str]) -> BrokerSettings:
     return BrokerSettings.parse(listeners | dict(values))
 
 
-def tell_principal(exchange: Exchange, frame: memoryview) -> None:
+def respond_with_principal(exchange: Exchange, frame: memoryview) -> None:
     exchange.answer([str(exchange.connection.principal).encode()])
 
 
 class TlsClient(rig.Client):
-    """Sends and receives through TLS; `raw` is the same socket without."""
+    """Sends and receives through TLS. `raw` gives unencrypted access to the same socket."""
 
     def __init__(self, raw: rig.Client, context: ssl.SSLContext, session: object = None) -> None:
         super().__init__(raw.sock)
@@ -61,7 +61,7 @@ class TlsClient(rig.Client):
         await self.raw.send(self.encrypt(data))
 
     async def receive(self, size: int) -> bytes:
-        """Raises EOFError after the server's close_notify."""
+        """Read `size` bytes. Raises `EOFError` after the server's close_notify."""
         data = bytearray()
         while len(data) < size:
             piece = await self._until_done(self.tls.read, size - len(data))
@@ -102,17 +102,17 @@ class Listening:
         async with self.client(context) as client:
             return (await client.ask(rig.OTHER)).decode()
 
-    async def shown(self) -> bytes:
-        """The certificate that a new connection gets."""
+    async def server_certificate(self) -> bytes:
+        """Return the certificate that the server presents to a new connection."""
         async with self.client() as client:
             return client.tls.getpeercert(True)
 
 
 @contextlib.asynccontextmanager
 async def listening(
-    values: Mapping[str, str], serve: Serve = tell_principal
+    values: Mapping[str, str], serve: Serve = respond_with_principal
 ) -> AsyncIterator[Listening]:
-    """At the end nothing of the server is left, and nothing has been raised into the loop."""
+    """Run a TLS server, and check on exit that it leaked nothing and raised no exceptions."""
     settings, raised = settings_of(values), []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: raised.append(context))
     security, server = NodeSecurity(settings), Server(network_limits(settings), serve)

@@ -1,4 +1,4 @@
-"""Requests and answers through TLS: whole, in order, never in clear, and within bounded memory."""
+"""Tests that TLS traffic arrives complete, in order and encrypted, with bounded memory use."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from minikafka.server.network.exchange import Exchange
 
 
 def echo_later(exchange: Exchange, frame: memoryview) -> None:
-    """The requests behind this one wait, and so reading pauses and resumes all the time."""
+    """Echo the request later, so that the server keeps pausing and resuming its reads."""
     asyncio.get_running_loop().call_soon(exchange.answer, [bytes(frame)])
 
 
@@ -70,7 +70,7 @@ def test_files_are_encrypted_whatever_the_send_path(tmp_path: Path, loop_name, s
 
 
 @on_both_loops
-def test_a_client_that_takes_no_answers_is_served_no_more(loop_name: str) -> None:
+def test_client_that_does_not_read_responses_is_paused(loop_name: str) -> None:
     served = []
 
     def serve(exchange: Exchange, frame: memoryview) -> None:
@@ -94,8 +94,8 @@ def test_a_client_that_takes_no_answers_is_served_no_more(loop_name: str) -> Non
 
 @on_both_loops
 @pytest.mark.parametrize("says_goodbye", [True, False])
-def test_what_came_before_the_end_is_served(loop_name: str, says_goodbye: bool) -> None:
-    """As a producer with acks=0 sends and closes."""
+def test_requests_sent_before_closing_are_served(loop_name: str, says_goodbye: bool) -> None:
+    """A producer with acks=0 closes its connection right after sending its requests."""
     served = []
 
     def serve(exchange: Exchange, frame: memoryview) -> None:
@@ -118,7 +118,7 @@ def test_what_came_before_the_end_is_served(loop_name: str, says_goodbye: bool) 
 
 
 @on_both_loops
-def test_a_record_that_was_changed_ends_the_connection(loop_name: str, caplog) -> None:
+def test_modified_tls_record_closes_the_connection(loop_name: str, caplog) -> None:
     caplog.set_level(logging.INFO)
 
     async def main() -> None:
@@ -135,7 +135,7 @@ def test_a_record_that_was_changed_ends_the_connection(loop_name: str, caplog) -
 
 
 @on_both_loops
-def test_a_server_that_stops_answers_and_says_goodbye(loop_name: str) -> None:
+def test_stopping_server_responds_and_sends_close_notify(loop_name: str) -> None:
     waiting: list[Exchange] = []
 
     async def main() -> None:

@@ -1,4 +1,4 @@
-"""Who gets through a handshake and as whom, what the others are told, and what they can cost."""
+"""Tests TLS handshakes: client principals, rejections and resource limits."""
 
 import asyncio
 import contextlib
@@ -19,8 +19,8 @@ from unit.security.tls.listeners import (
     ROOT,
     TlsClient,
     listening,
+    respond_with_principal,
     settings_of,
-    tell_principal,
 )
 
 from minikafka.channel.errors import ConnectFailed
@@ -56,18 +56,20 @@ def context_of(tmp_path: Path, own: Identity | None, version: ssl.TLSVersion = T
         ("none", ALICE, "User:ANONYMOUS"),
     ],
 )
-async def test_the_certificate_says_who_it_is(tmp_path: Path, client_auth, own, principal) -> None:
+async def test_client_certificate_determines_the_principal(
+    tmp_path: Path, client_auth, own, principal
+) -> None:
     async with listening(MUTUAL | {f"{OWN}ssl.client.auth": client_auth}) as listener:
         assert await listener.principal(context_of(tmp_path, own)) == principal
 
 
-def test_with_sasl_only_the_listeners_own_key_asks_for_a_certificate() -> None:
+def test_sasl_ssl_uses_only_the_listener_prefixed_client_auth() -> None:
     for prefix, client_auth in (("", "none"), (OWN, "required")):
         settings = settings_of({f"{prefix}ssl.client.auth": "required"})
         assert ssl_config(settings, "CLIENT", "SASL_SSL").client_auth == client_auth
 
 
-async def test_whom_no_rule_fits_is_not_served(tmp_path: Path, caplog) -> None:
+async def test_client_without_a_matching_mapping_rule_is_rejected(tmp_path: Path, caplog) -> None:
     rules = {f"{OWN}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=Sales/$1/U"}
     async with listening(MUTUAL | rules) as listener:
         assert await listener.principal(context_of(tmp_path, ALICE)) == "User:ALICE"
@@ -87,7 +89,7 @@ REFUSED = {
 @on_both_loops
 @pytest.mark.parametrize("version", [TLS_12, TLS_13])
 @pytest.mark.parametrize("reason", REFUSED)
-def test_a_refusal_is_an_alert_and_one_line(
+def test_rejected_handshake_sends_an_alert_and_logs_one_line(
     tmp_path, caplog, monkeypatch, loop_name, version, reason
 ) -> None:
     monkeypatch.setattr(tls_transport, "_LINGER_S", 60)
@@ -98,7 +100,7 @@ def test_a_refusal_is_an_alert_and_one_line(
 
             async def converse() -> None:
                 await client.shake_hands()
-                for _ in range(3):  # with TLS 1.3 it is through, and sends before it hears
+                for _ in range(3):  # With TLS 1.3, the client sends data before it sees the alert.
                     await client.send(framed(OTHER))
                     await turns(5)
                 await client.answer()
@@ -115,15 +117,15 @@ def test_a_refusal_is_an_alert_and_one_line(
 @pytest.mark.parametrize(
     ("version", "alert"), [(TLS_12, "BAD_CERTIFICATE"), (TLS_13, "UNKNOWN_CA")]
 )
-async def test_the_alert_for_a_foreign_authority(tmp_path: Path, version, alert) -> None:
-    """Kafka's where it is not encrypted; librdkafka's tests ask for that one."""
+async def test_alert_for_an_unknown_ca(tmp_path: Path, version, alert) -> None:
+    """The TLS 1.2 alert matches Kafka's, because librdkafka's tests check for it."""
     foreign = Identity("CN=alice", Identity("CN=other"))
     async with listening(MUTUAL) as listener:
         with pytest.raises(ssl.SSLError, match=f"ALERT_{alert}"):
             await listener.principal(context_of(tmp_path, foreign, version))
 
 
-async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> None:
+async def test_client_that_distrusts_the_broker_is_logged(caplog) -> None:
     async with listening(BROKER.inline()) as listener:
         with pytest.raises(ssl.SSLCertVerificationError):
             await listener.principal(client_context(Identity("CN=other")))
@@ -131,18 +133,18 @@ async def test_a_client_that_does_not_trust_the_broker_is_in_the_log(caplog) -> 
     assert "the peer sent a TLS alert: unknown ca" in caplog.text
 
 
-async def test_without_a_key_store_nobody_gets_in(caplog) -> None:
+async def test_handshakes_fail_without_a_key_store(caplog) -> None:
     async with listening({}) as listener:
         with pytest.raises(ssl.SSLError, match="ALERT"):
             await listener.principal()
     assert ["has no key store" in line for line in caplog.messages] == [True, True]
 
 
-async def test_plaintext_to_tls_and_the_reverse_are_named(caplog) -> None:
+async def test_tls_and_plaintext_mismatches_are_logged(caplog) -> None:
     async with listening(BROKER.inline()) as listener, rig.client(listener.port) as raw:
         await raw.send(framed(OTHER))
-        assert await raw.read_to_the_end() == bytes.fromhex("15030300020250")  # as Kafka
-    async with rig.serving(tell_principal) as (_, port), rig.client(port) as raw:
+        assert await raw.read_to_the_end() == bytes.fromhex("15030300020250")  # Same as Kafka.
+    async with rig.serving(respond_with_principal) as (_, port), rig.client(port) as raw:
         await raw.send(TlsClient(raw, client_context(ROOT)).hello())
         assert await raw.read_to_the_end() == b""
     first, second = caplog.messages
@@ -150,7 +152,7 @@ async def test_plaintext_to_tls_and_the_reverse_are_named(caplog) -> None:
     assert "the client speaks TLS, and this listener plaintext" in second
 
 
-async def test_a_damaged_hello_costs_one_line(caplog) -> None:
+async def test_corrupt_client_hello_logs_one_line(caplog) -> None:
     random, context = Random(8446), client_context(ROOT)
     async with listening(MUTUAL) as listener:
         for _ in range(60):
@@ -199,13 +201,15 @@ async def test_versions_and_suites(tmp_path, caplog, protocols, suites, agreed, 
         ("ssl.endpoint.identification.algorithm", "none"),
     ],
 )
-def test_a_name_that_cannot_be_followed_ends_the_start(key: str, value: str) -> None:
+def test_invalid_tls_setting_fails_startup(key: str, value: str) -> None:
     with pytest.raises(SecurityConfigError, match=key):
         NodeSecurity(settings_of(BROKER.inline() | {key: value}))
 
 
 @pytest.mark.parametrize(("algorithm", "is_checked"), [("HTTPS", True), ("", False)])
-async def test_a_node_checks_the_host_of_another(caplog, algorithm: str, is_checked: bool) -> None:
+async def test_node_verifies_the_host_name_of_its_peer(
+    caplog, algorithm: str, is_checked: bool
+) -> None:
     values = MUTUAL | Identity("CN=broker", ROOT, hosts=["elsewhere"]).inline()
     values["ssl.endpoint.identification.algorithm"] = algorithm
     builder, asked = ChannelBuilder(tls=SslFactory(settings_of(values), "CLIENT", "SSL")), []
@@ -223,7 +227,7 @@ async def test_a_node_checks_the_host_of_another(caplog, algorithm: str, is_chec
 
 
 @on_both_loops
-def test_a_rush_of_handshakes_holds_up_nobody(loop_name: str) -> None:
+def test_burst_of_handshakes_does_not_block_other_clients(loop_name: str) -> None:
     async def main() -> None:
         async with contextlib.AsyncExitStack() as stack:
             listener = await stack.enter_async_context(listening(BROKER.inline()))
@@ -269,7 +273,7 @@ async def test_stalled_handshakes_are_bounded_in_time(monkeypatch, caplog) -> No
     assert "no TLS handshake within 1 s" in line
 
 
-async def test_who_waits_for_a_free_connection_costs_no_handshake() -> None:
+async def test_handshake_waits_for_a_free_connection_slot() -> None:
     async with (
         listening(BROKER.inline() | {f"{OWN}max.connections": "1"}) as listener,
         listener.client() as first,
@@ -287,7 +291,7 @@ async def test_who_waits_for_a_free_connection_costs_no_handshake() -> None:
     ("host", "client_auth", "is_named"),
     [("0.0.0.0", "requested", True), ("0.0.0.0", "required", False), ("localhost", "none", False)],
 )
-async def test_a_listener_open_to_other_machines_is_named(host, client_auth, is_named) -> None:
+async def test_unauthenticated_public_listener_is_reported(host, client_auth, is_named) -> None:
     bound = {"listeners": f"CLIENT://{host}:0,PLAINTEXT://127.0.0.1:0"}
     settings = settings_of(MUTUAL | bound | {"ssl.client.auth": client_auth})
     listeners = Listeners(settings, NodeSecurity(settings))
@@ -297,10 +301,10 @@ async def test_a_listener_open_to_other_machines_is_named(host, client_auth, is_
     assert named == [f"CLIENT://{host}:{port}"] * is_named
 
 
-async def test_so_is_one_that_opens_while_the_broker_runs(caplog) -> None:
+async def test_dynamically_added_unauthenticated_listener_is_reported(caplog) -> None:
     settings = settings_of(MUTUAL)
     listeners = Listeners(settings, NodeSecurity(settings))
-    await listeners.accept(tell_principal)
+    await listeners.accept(respond_with_principal)
     await listeners.open(settings.listeners[1]._replace(host="0.0.0.0"))
     listeners.close()
     (line,) = caplog.messages

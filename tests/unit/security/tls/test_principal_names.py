@@ -1,4 +1,4 @@
-"""Subjects and mapping rules. What is expected is what Java and Kafka 4.3 gave for the same."""
+"""Tests certificate subjects and principal mapping rules against Java and Kafka 4.3."""
 
 import pytest
 from harness.certificates import Identity, der
@@ -24,7 +24,7 @@ from minikafka.server.security.tls.principal_mapper import SslPrincipalMapper
         ),
     ],
 )
-def test_a_subject_is_spelled_as_java_does(written: str, javas: str | None) -> None:
+def test_subject_is_formatted_as_in_java(written: str, javas: str | None) -> None:
     assert read_certificate(Identity(written).der).subject == (javas or written)
 
 
@@ -38,7 +38,7 @@ def test_a_subject_is_spelled_as_java_does(written: str, javas: str | None) -> N
         (der(0x04, b"a"), "CN=#040161"),
     ],
 )
-def test_the_kinds_of_strings(value: bytes, spelled: str) -> None:
+def test_asn1_string_types_are_decoded(value: bytes, spelled: str) -> None:
     name = der(0x30, der(0x31, der(0x30, der(6, b"\x55\x04\x03"), value)))
     assert distinguished_name(read_element(name)) == spelled
 
@@ -73,7 +73,7 @@ ALICE, JURGEN = "CN=alice,OU=Services,O=Shop", "CN=Jürgen M,O=Shop"
         (r"RULE:^\QCN=\E(.*)\z/$1/", "CN=bob", "bob"),
     ],
 )
-def test_the_first_rule_that_fits_gives_the_name(rules: str, subject: str, name: str) -> None:
+def test_first_matching_rule_determines_the_name(rules: str, subject: str, name: str) -> None:
     assert SslPrincipalMapper(rules).name_of(subject) == name
 
 
@@ -85,7 +85,7 @@ def test_the_first_rule_that_fits_gives_the_name(rules: str, subject: str, name:
         *("RULE:^CN=(.*)$/$/", "RULE:^CN=.*$/$1/", "RULE:(.*)/${who}/", "RULE:a{99999999999}/x/"),
     ],
 )
-def test_a_rule_that_is_none_is_shown(rule: str) -> None:
+def test_invalid_rule_is_quoted_in_the_error(rule: str) -> None:
     with pytest.raises(SecurityConfigError) as refusal:
         SslPrincipalMapper(f"RULE:x/y/,{rule}")
     assert rule in str(refusal.value)

@@ -1,4 +1,4 @@
-"""Stores and settings that change while a node runs."""
+"""Tests changing TLS stores and settings while a node runs."""
 
 import ssl
 from pathlib import Path
@@ -16,10 +16,10 @@ RENEWED = Identity("CN=Broker", ROOT, hosts=["localhost", "127.0.0.1", "more"])
 OTHER_ROOT = Identity("CN=other root")
 
 
-async def test_new_connections_get_the_new_certificate_and_open_ones_go_on() -> None:
+async def test_new_certificate_applies_only_to_new_connections() -> None:
     async with listening(BROKER.inline()) as listener, listener.client() as before:
         listener.security.reconfigure(settings_of(RENEWED.inline(OWN)))
-        assert await listener.shown() == RENEWED.der
+        assert await listener.server_certificate() == RENEWED.der
         assert await before.ask(OTHER) == b"User:ANONYMOUS"
 
 
@@ -30,13 +30,13 @@ async def test_a_file_is_read_again_only_when_its_path_is_set(tmp_path: Path) ->
         await listener.security.start(image)
         RENEWED.write_pem(tmp_path / "broker.pem")
         listener.security.reconfigure(settings_of(values))
-        assert await listener.shown() == BROKER.der
+        assert await listener.server_certificate() == BROKER.der
         image.configs[BROKER_RESOURCE, "1"] = values
         listener.security.reconfigure(settings_of(values))
-        assert await listener.shown() == RENEWED.der
+        assert await listener.server_certificate() == RENEWED.der
 
 
-def test_a_damaged_file_refuses_only_the_change_that_names_it(tmp_path: Path) -> None:
+def test_corrupt_file_fails_only_changes_that_reload_it(tmp_path: Path) -> None:
     values = {f"{OWN}ssl.keystore.location": BROKER.write_pem(tmp_path / "broker.pem")}
     security = NodeSecurity(settings_of(values))
     (tmp_path / "broker.pem").write_text("half")
@@ -52,19 +52,21 @@ def test_a_damaged_file_refuses_only_the_change_that_names_it(tmp_path: Path) ->
         (Identity("CN=broker", ROOT, hosts=["localhost"]), "ssl.allow.san.changes"),
     ],
 )
-async def test_other_names_must_be_allowed(renewed: Identity, allowance: str, caplog) -> None:
+async def test_certificate_name_changes_must_be_allowed(
+    renewed: Identity, allowance: str, caplog
+) -> None:
     async with listening(BROKER.inline()) as listener:
         with pytest.raises(SecurityConfigError, match=allowance):
             listener.security.validate(settings_of(renewed.inline()))
-        listener.security.reconfigure(settings_of(renewed.inline()))  # as if nobody had asked
-        assert await listener.shown() == BROKER.der
+        listener.security.reconfigure(settings_of(renewed.inline()))  # Skip the validation.
+        assert await listener.server_certificate() == BROKER.der
         assert "keeps its previous stores" in caplog.text
         listener.security.reconfigure(settings_of(renewed.inline() | {allowance: "true"}))
-        assert await listener.shown() == renewed.der
+        assert await listener.server_certificate() == renewed.der
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-async def test_no_session_is_resumed_past_a_new_trust_store(tmp_path: Path, version) -> None:
+async def test_sessions_are_not_resumed_after_a_trust_store_change(tmp_path: Path, version) -> None:
     context = client_context(ROOT, Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem"))
     context.maximum_version = version
 
@@ -82,14 +84,14 @@ async def test_no_session_is_resumed_past_a_new_trust_store(tmp_path: Path, vers
             await resume(session)
 
 
-async def test_what_is_asked_of_clients_changes_for_new_connections() -> None:
+async def test_client_auth_change_applies_to_new_connections() -> None:
     async with listening(BROKER.inline() | TRUSTING) as listener:
         listener.security.reconfigure(settings_of(MUTUAL))
         with pytest.raises(ssl.SSLError, match="ALERT"):
             await listener.principal()
 
 
-def test_brokers_change_their_authority_in_steps_that_keep_them_together() -> None:
+def test_inter_broker_ca_must_be_rotated_in_compatible_steps() -> None:
     old = MUTUAL | {"inter.broker.listener.name": "CLIENT"}
     both = {"ssl.truststore.certificates": ROOT.pem + OTHER_ROOT.pem}
     key = Identity("CN=broker", OTHER_ROOT).inline()
@@ -101,7 +103,7 @@ def test_brokers_change_their_authority_in_steps_that_keep_them_together() -> No
     for step in (both, both | key, new):
         security.validate(settings_of(old | step))
         security.reconfigure(settings_of(old | step))
-    restarted = NodeSecurity(settings_of(old))  # the metadata has all steps as one
+    restarted = NodeSecurity(settings_of(old))  # A restart applies all steps at once.
     restarted.reconfigure(settings_of(old | new))
     trusted = restarted.of_listener(settings_of(old).listeners[0]).tls.contexts.stores.trusted
     assert [each.der for each in trusted] == [OTHER_ROOT.der]
@@ -115,7 +117,7 @@ ADDED = {
 
 
 @pytest.mark.parametrize(
-    ("after", "said"),
+    ("after", "expected"),
     [
         (TRUSTING, "removing a key store requires a restart"),
         (BROKER.inline(), "removing a trust store requires a restart"),
@@ -126,6 +128,6 @@ ADDED = {
         ),
     ],
 )
-def test_what_a_running_broker_refuses(after: dict[str, str], said: str) -> None:
-    with pytest.raises(SecurityConfigError, match=said):
+def test_changes_that_need_a_restart_are_rejected(after: dict[str, str], expected: str) -> None:
+    with pytest.raises(SecurityConfigError, match=expected):
         NodeSecurity(settings_of(MUTUAL)).validate(settings_of(after))

@@ -1,4 +1,4 @@
-"""Key stores and trust stores in every format, and what is said of those that are no good."""
+"""Tests key stores and trust stores in every format, and the errors for invalid stores."""
 
 import os
 import subprocess
@@ -21,7 +21,7 @@ from minikafka.server.settings.properties import parse_properties
 
 MIDDLE = Identity("CN=middle", ROOT, is_authority=True)
 LEAF = Identity("CN=broker", MIDDLE)
-STRANGER = Identity("CN=stranger")
+UNRELATED = Identity("CN=stranger")
 OLD_FORM = PrivateFormat.TraditionalOpenSSL
 STORE, KEY = {"ssl.keystore.password": "hush-störe"}, {"ssl.key.password": "hush-key"}
 
@@ -35,7 +35,7 @@ def stored(tmp_path: Path, content: bytes | str, kind: str = "keystore") -> dict
 KEY_STORES = {
     "JKS": (jks("hush-störe", [LEAF]), STORE),
     "JKS with more in it": (jks("hush-störe", [LEAF, BROKER], [ROOT], "hush-key"), STORE | KEY),
-    "PKCS12 with more in it": (LEAF.pkcs12("hush-störe", [STRANGER]), STORE),
+    "PKCS12 with more in it": (LEAF.pkcs12("hush-störe", [UNRELATED]), STORE),
     "PEM, the key last": (f"Bag Attributes\n{LEAF.chain_pem}text\n{LEAF.key_pem()}", {}),
     "PEM from Windows": ((LEAF.key_pem() + LEAF.chain_pem).replace("\n", "\r\n"), {}),
     "PEM, encrypted": (LEAF.key_pem("hush-key") + LEAF.chain_pem, KEY),
@@ -48,22 +48,22 @@ async def test_a_client_that_knows_only_the_root_gets_the_chain(tmp_path: Path, 
     content, passwords = KEY_STORES[name]
     values = stored(tmp_path, content) | passwords | {"ssl.keystore.type": "PKCS12"}
     async with listening(values) as listener:
-        assert await listener.shown() == LEAF.der
+        assert await listener.server_certificate() == LEAF.der
 
 
 @pytest.mark.parametrize("joint", [" ", ""])
 async def test_inline_pem_needs_no_line_breaks(joint: str) -> None:
     values = {key: text.replace("\n", joint) for key, text in LEAF.inline(OWN).items()}
     async with listening(values) as listener:
-        assert await listener.shown() == LEAF.der
+        assert await listener.server_certificate() == LEAF.der
 
 
-async def test_a_listeners_own_store_goes_before_the_general_one() -> None:
+async def test_listener_store_overrides_the_general_store() -> None:
     async with listening(BROKER.inline() | LEAF.inline(OWN)) as listener:
-        assert await listener.shown() == LEAF.der
+        assert await listener.server_certificate() == LEAF.der
 
 
-async def test_rsa_of_1024_bits_is_served_as_by_java() -> None:
+async def test_rsa_1024_keys_are_accepted_as_in_java() -> None:
     old, context = Identity("CN=broker", ROOT, rsa_bits=1024), client_context(ROOT)
     context.set_ciphers("DEFAULT:@SECLEVEL=1")
     async with listening(old.inline()) as listener:
@@ -73,16 +73,18 @@ async def test_rsa_of_1024_bits_is_served_as_by_java() -> None:
 @pytest.mark.parametrize(
     ("content", "password", "trusted"),
     [
-        (jks("secret", trusted=[ROOT, STRANGER]), "", [ROOT, STRANGER]),
-        (jks("secret", [LEAF], [STRANGER]), "secret", [STRANGER, LEAF]),
-        (pkcs12_trust_store("secret", ROOT, STRANGER), "secret", [ROOT, STRANGER]),
+        (jks("secret", trusted=[ROOT, UNRELATED]), "", [ROOT, UNRELATED]),
+        (jks("secret", [LEAF], [UNRELATED]), "secret", [UNRELATED, LEAF]),
+        (pkcs12_trust_store("secret", ROOT, UNRELATED), "secret", [ROOT, UNRELATED]),
         (LEAF.pkcs12("secret"), "secret", [LEAF]),
         (LEAF.pkcs12("secret", [ROOT]), "secret", [LEAF, ROOT]),
-        (ROOT.pem + STRANGER.pem, "", [ROOT, STRANGER]),
+        (ROOT.pem + UNRELATED.pem, "", [ROOT, UNRELATED]),
     ],
     ids=["JKS", "JKS with a key", "PKCS12", "PKCS12 with a key", "and with its root", "PEM"],
 )
-def test_what_is_trusted(tmp_path: Path, content: bytes, password: str, trusted: list) -> None:
+def test_trusted_certificates_of_each_store_format(
+    tmp_path: Path, content: bytes, password: str, trusted: list
+) -> None:
     values = stored(tmp_path, content, "truststore") | {"ssl.truststore.password": password}
     stores = read_stores(ssl_config(settings_of(values), "CLIENT", "SSL"))
     assert {each.der for each in stores.trusted} == {each.der for each in trusted}
@@ -114,7 +116,7 @@ BAD_STORES = {
 
 
 @pytest.mark.parametrize("said", BAD_STORES)
-def test_a_bad_store_ends_the_start_and_shows_no_secret(tmp_path: Path, said: str) -> None:
+def test_bad_store_fails_startup_without_revealing_secrets(tmp_path: Path, said: str) -> None:
     content, passwords = BAD_STORES[said]
     with pytest.raises(SecurityConfigError, match=said) as refusal:
         NodeSecurity(settings_of(stored(tmp_path, content) | passwords))
@@ -123,7 +125,7 @@ def test_a_bad_store_ends_the_start_and_shows_no_secret(tmp_path: Path, said: st
     assert LEAF.key_pem().splitlines()[1] not in str(refusal.value)
 
 
-def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
+def test_store_path_must_be_a_regular_file(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     for name, said in (
         ("pipe", "must be a regular file"),
@@ -155,7 +157,7 @@ def test_what_is_no_file_is_not_read(tmp_path: Path) -> None:
         (LEAF.inline() | {"inter.broker.listener.name": "CLIENT"}, "could not connect to each"),
     ],
 )
-def test_settings_that_cannot_work_end_the_start(values: dict[str, str], said: str) -> None:
+def test_inconsistent_settings_fail_startup(values: dict[str, str], said: str) -> None:
     with pytest.raises(SecurityConfigError, match=said):
         NodeSecurity(settings_of(values))
 
@@ -198,7 +200,7 @@ IMAGE = {
 }
 
 
-def test_the_variables_of_the_images_name_files(tmp_path: Path) -> None:
+def test_container_image_variables_name_secret_files(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("secret\n")
     (tmp_path / "t.jks").touch()
     assert image_secrets(IMAGE, str(tmp_path)) == {
@@ -211,7 +213,7 @@ def test_the_variables_of_the_images_name_files(tmp_path: Path) -> None:
         image_secrets(IMAGE | {"KAFKA_SSL_CLIENT_AUTH": "required"}, str(tmp_path))
 
 
-def test_where_the_images_ignore_them_they_only_fill_in(tmp_path: Path) -> None:
+def test_variables_that_the_images_ignore_are_only_fallbacks(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("secret\n")
     environ = {
         "KAFKA_SSL_KEYSTORE_FILENAME": f"{tmp_path}/absent",

@@ -1,4 +1,4 @@
-"""What is remembered from one scrape to the next: rates, and when records were first seen."""
+"""Tests the state that is kept between scrapes for rates and for time-based consumer lag."""
 
 from uuid import UUID
 
@@ -6,7 +6,7 @@ from minikafka.server.metrics.partition_offsets import OffsetHistory
 from minikafka.server.metrics.recent import RecentIncrease
 
 
-def test_a_rate_is_of_the_last_minute_however_often_it_is_read():
+def test_rate_covers_the_last_minute_at_any_scrape_interval():
     growth = RecentIncrease(0, 0)
     for second in range(1, 300):
         growth.rate(min(second, 100) * 10, second)
@@ -21,14 +21,14 @@ def test_lag_in_time_counts_from_the_scrape_that_first_saw_the_record():
     assert [history.lag_ms(offset, 5000) for offset in (0, 9, 10, 30)] == [4000, 4000, 2000, 0]
 
 
-def test_a_log_that_was_cut_has_its_new_end():
+def test_truncated_log_reports_its_new_end_offset():
     history = OffsetHistory(UUID(int=1))
     for end_offset in (10, 30, 50, 20):
         history.add(end_offset, end_offset)
     assert (history.lag(5), history.lag(25), history.lag_ms(25, 100)) == (15, 0, 0)
 
 
-def test_a_group_that_stands_for_long_keeps_its_time_and_none_is_overstated():
+def test_thinned_history_keeps_the_oldest_time_and_never_overstates_lag():
     history = OffsetHistory(UUID(int=1))
     for step in range(1, 1001):
         history.add(step, step)
