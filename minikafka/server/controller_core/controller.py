@@ -60,7 +60,6 @@ class ClusterController:
     def replay(
         self, records: Sequence[MetadataRecord], *, last_offset: int, epoch: int, wall_ms: int
     ) -> None:
-        """Apply one batch of the metadata log to the controller's state."""
         delta = MetadataDelta()
         self._loader.replay_batch(
             records, last_offset=last_offset, epoch=epoch, wall_ms=wall_ms, delta=delta
@@ -106,7 +105,6 @@ class ClusterController:
         return COMMANDS[ApiKey(request.api_key)].decide(self.state, request, context)
 
     def fence_dead_broker(self, broker_id: int, broker_epoch: int) -> Decision[None]:
-        """Fence a broker whose process with the given broker epoch has exited."""
         return brokers.fence_dead_broker(self.state, broker_id, broker_epoch)
 
     def run_periodic_tasks(

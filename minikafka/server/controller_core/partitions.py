@@ -117,7 +117,6 @@ def _more_partitions(
 def placed_partitions(
     state: ControllerState, count: int, replication_factor: int
 ) -> list[PartitionImage]:
-    """Return `count` new partitions whose replicas are placed automatically."""
     placed = place_replicas(state.image.brokers, count, replication_factor, state.random)
     if any(len(broker.log_dirs) > 1 for broker in state.image.brokers.values()):
         return [_new_partition(state, replicas) for replicas in placed]

@@ -189,7 +189,6 @@ class _Watch:
             self._retry_s = FIRST_RETRY_S
 
     async def _pause(self) -> None:
-        """Wait until the backoff has elapsed or `retry_now` is called."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._retry_s):
                 await self._retry.wait()

@@ -54,7 +54,6 @@ class RemoteController:
         self._correlation_id = 0
 
     def close(self) -> None:
-        """Close both connections permanently."""
         self._lifecycle.close()
         self._others.close()
 

@@ -18,7 +18,6 @@ _SECURITY = ("acls", "scram_credentials", "delegation_tokens", "client_quotas")
 
 
 def difference(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
-    """Return the changes between the images `before` and `after`."""
     delta = MetadataDelta()
     _topics(before, after, delta)
     delta.changed_configs = _changed(before.configs, after.configs)

@@ -65,7 +65,6 @@ def require_feature(finalized: Mapping[str, int], name: str) -> None:
 
 
 def unsupported_features(finalized: dict[str, int]) -> list[tuple[str, int]]:
-    """Return the finalized feature levels that this node does not support."""
     return [
         (name, level)
         for name, level in finalized.items()

@@ -84,7 +84,6 @@ class MetadataImage:
         self.wall_ms = -1
 
     def copy(self) -> MetadataImage:
-        """Return a copy of the image that can be modified independently."""
         clone = MetadataImage()
         for name in self.__slots__:
             value = getattr(self, name)
@@ -126,7 +125,6 @@ class MetadataImage:
         return None if found is None else found.partitions.get(partition)
 
     def partitions(self) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-        """Yield (topic, partition index, partition) for every partition in the cluster."""
         for topic in self.topics.values():
             for index, partition in topic.partitions.items():
                 yield topic, index, partition

@@ -43,7 +43,6 @@ _VERSIONS: Final[dict[int, tuple[tuple[int, int], ...]]] = {
 
 
 def record_version(record: Message, metadata_version: int) -> int:
-    """Return the version in which to write `record` at the given finalized metadata.version."""
     if record.api_key == types.BROKER_REGISTRATION_CHANGE:
         return _change_version(cast("BrokerRegistrationChangeRecord", record))
     for since, version in _VERSIONS.get(record.api_key, ()):

@@ -56,7 +56,6 @@ class OffsetHistory:
 
     @property
     def offset(self) -> int:
-        """The most recently observed offset."""
         return self._offsets[-1]
 
     def add(self, offset: int, now_ms: int) -> None:

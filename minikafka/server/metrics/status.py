@@ -53,7 +53,6 @@ class NodeStatus:
         self.listeners: list[Listeners] = []
 
     def enter(self, phase: Phase) -> None:
-        """Switch to `phase` and notify the watchers."""
         self.phase = phase
         for watcher in self.watchers:
             watcher(phase)

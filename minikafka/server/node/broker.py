@@ -2,8 +2,8 @@
 
 At startup, the node opens its directories and the metadata log, and then starts the controller
 listener, which must respond before a leader can be elected. A controller-only node is then ready. A
-broker goes on to bind its client ports, register, apply the metadata up to its registration, load
-its logs, get unfenced, and finally accept connections.
+broker then binds its client ports, registers, applies the metadata up to its registration, loads
+its logs, waits to be unfenced, and finally accepts connections.
 
 The broker registers before it acts on the metadata, because older metadata gives it the roles of
 its previous process, which may have had more data on disk. It accepts clients last, so that no

@@ -43,7 +43,6 @@ class DynamicListeners:
             self._task = self._scope.spawn(self._follow(), "change listeners")
 
     async def settled(self) -> None:
-        """Wait until all pending listener changes have been applied."""
         if self._task is not None:
             await asyncio.wait((self._task,))
 

@@ -192,7 +192,6 @@ class BrokerLifecycleManager:
     # -- heartbeats --------------------------------------------------------------------------------
 
     def send_heartbeat_now(self) -> None:
-        """Send a heartbeat immediately instead of waiting for the next interval."""
         self._heartbeat_now.set()
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:

@@ -205,7 +205,6 @@ class LogDirectories:
         return epochs.pop() if len(epochs) == 1 else -1
 
     def online_directory_ids(self) -> list[UUID]:
-        """Return the ids of the log directories that are online."""
         replicas = self._replicas
         online = self._directories if replicas is None else replicas.log_manager.online_directories
         return [found for found in (d.meta.directory_id for d in online) if found is not None]

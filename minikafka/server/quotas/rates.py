@@ -15,7 +15,6 @@ class Window(NamedTuple):
 
     @property
     def whole_ms(self) -> int:
-        """The total duration of the window."""
         return self.sample_count * self.sample_ms
 
     @property
@@ -41,7 +40,6 @@ class Rate:
         self._samples: deque[_Sample] = deque(maxlen=window.sample_count + 1)
 
     def record(self, amount: float, now_ms: int) -> None:
-        """Add `amount` to the usage in the current sample."""
         samples = self._samples
         if not samples or now_ms - samples[-1].began_ms >= self._window.sample_ms:
             samples.append(_Sample(now_ms, now_ms, 0))
@@ -79,7 +77,6 @@ class TokenBucket:
         self._spent_at_ms = 0
 
     def record(self, amount: float, limit: float, now_ms: int) -> None:
-        """Remove `amount` tokens from the bucket."""
         self._spent = self._missing(limit, now_ms) + amount
         self._limit, self._spent_at_ms = limit, now_ms
 

@@ -45,7 +45,6 @@ _CLASSES: Final[dict[int, type[Message]]] = {
 
 
 def encode_control_record(record: ControlRecord) -> tuple[bytes, bytes]:
-    """Return the encoded key and value of a control record."""
     kind, message = record
     return _KEY.pack(_KEY_VERSION, kind), encode(message, _VALUE_VERSION)
 
@@ -76,7 +75,6 @@ def leader_change_record(
 
 
 def kraft_version_record(level: int) -> ControlRecord:
-    """Build the control record that finalizes kraft.version at `level`."""
     return KRAFT_VERSION, KRaftVersionRecord(kraft_version=level)
 
 
@@ -102,7 +100,6 @@ def voters_record(voters: VoterSet) -> ControlRecord:
 
 
 def voter_set_of(record: voters_record_schema.VotersRecord) -> VoterSet:
-    """Convert a KRaftVoters control record to a `VoterSet`."""
     return VoterSet(
         Voter(
             voter.voter_id,

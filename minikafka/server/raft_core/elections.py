@@ -244,7 +244,6 @@ class Elections:
         quorum.effects.respond(token, response)
 
     def handle_end_quorum_epoch(self, token: object, request: EndQuorumEpochRequest) -> None:
-        """Handle a leader's resignation."""
         quorum = self._quorum
         data = request.topics[0].partitions[0]
         error = ErrorCode.NONE

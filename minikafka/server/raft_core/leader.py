@@ -119,7 +119,6 @@ class Leader:
     # --- appending
 
     def append(self, event: AppendRequested) -> None:
-        """Append the active controller's records."""
         quorum = self._quorum
         state = quorum.state
         assert isinstance(state, LeaderState), "only the leader of an epoch appends to its log"
@@ -305,7 +304,6 @@ class Leader:
     # --- time
 
     def next_tick_ms(self, state: LeaderState) -> int:
-        """Return the time at which `tick` next has work to do."""
         quorum = self._quorum
         times_ms = [fetch.deadline_ms for fetch in self._delayed_fetches]
         if len(quorum.voters) > 1 or not quorum.is_voter:

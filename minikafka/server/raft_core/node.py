@@ -167,7 +167,6 @@ class RaftNode:
         return self._quorum.flushed_offset < self._quorum.next_offset
 
     def can_upgrade_kraft_version(self, level: int) -> bool:
-        """Return whether this node can upgrade the quorum to kraft.version `level` now."""
         return self._voter_changes.voters_for_upgrade(level) is not None
 
     def endpoint_of(self, node_id: int) -> tuple[str, int] | None:

@@ -144,7 +144,6 @@ class Snapshot:
 def control_batch(
     records: Iterable[ControlRecord], *, base_offset: int, epoch: int, wall_ms: int
 ) -> Buffer:
-    """Encode control records as one batch."""
     return build_batch(
         [(wall_ms, *encode_control_record(record), ()) for record in records],
         base_offset=base_offset,

@@ -55,7 +55,6 @@ class Timeouts(NamedTuple):
 
     @property
     def begin_quorum_epoch_interval_ms(self) -> int:
-        """How often a leader resends BeginQuorumEpoch to voters that are not fetching."""
         return self.fetch_timeout_ms // 2
 
     def random_election_timeout_ms(self, random: Random) -> int:
@@ -82,5 +81,4 @@ class Timeouts(NamedTuple):
         return 1 + int(random() * _PRE_VOTE_DELAY_WITHOUT_LEADER_MS)
 
     def pre_vote_delay_after_refusal_ms(self, random: Random) -> int:
-        """Return the delay before a pre-vote after the leader has refused a connection."""
         return 1 + int(random() * _PRE_VOTE_DELAY_AFTER_REFUSAL_MS)

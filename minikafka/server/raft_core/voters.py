@@ -89,7 +89,6 @@ class VoterSet:
 
     @property
     def majority(self) -> int:
-        """The smallest number of voters that forms a majority."""
         return len(self._by_id) // 2 + 1
 
     def is_voter(self, node_id: int, directory_id: UUID) -> bool:
@@ -180,7 +179,6 @@ class VoterSetHistory:
         )
 
     def truncate(self, end_offset: int) -> None:
-        """Discard the changes at or after `end_offset`."""
         while len(self._entries) > 1 and self._entries[-1][0] >= end_offset:
             self._entries.pop()
 

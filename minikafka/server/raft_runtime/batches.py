@@ -87,7 +87,6 @@ def read_batches(log: PartitionLog, offset: int) -> Iterator[MetadataBatch]:
 
 
 def decode_batches(data: Buffer) -> Iterator[MetadataBatch]:
-    """Decode and yield the complete batches at the start of `data`."""
     view = memoryview(data)
     for position, header in walk(data):
         yield _decode(header, view[position : position + header.size_bytes])

@@ -62,7 +62,6 @@ def derived_cluster_id(voters: Sequence[Voter]) -> str:
 
 
 def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
-    """Return the (host, port) of each other controller in the settings."""
     voters = settings.controller_quorum_voters
     if voters:
         return [(voter.host, voter.port) for voter in voters if voter.id != settings.node_id]

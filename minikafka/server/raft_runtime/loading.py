@@ -88,7 +88,6 @@ def bootstrap_ids(settings: BrokerSettings) -> list[int]:
 
 
 def bootstrap_addresses(settings: BrokerSettings) -> list[tuple[str, int]]:
-    """Return the (host, port) of each entry in `controller.quorum.bootstrap.servers`."""
     addresses = []
     for server in settings.controller_quorum_bootstrap_servers:
         host, _, port = server.rpartition(":")

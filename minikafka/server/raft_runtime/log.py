@@ -265,7 +265,6 @@ class RaftLog:
         return f"{self.directory}/{snapshot_name(end_offset, epoch)}"
 
     def snapshot_written(self, end_offset: int, epoch: int) -> None:
-        """Record that this node has written a new snapshot."""
         if self.latest_snapshot is None or self.latest_snapshot < (end_offset, epoch):
             self.latest_snapshot = end_offset, epoch
 
@@ -276,7 +275,6 @@ class RaftLog:
             self._base_snapshot = end_offset, epoch
 
     def write_snapshot_chunk(self, chunk: SnapshotChunk) -> None:
-        """Append a fetched chunk to the partial copy of the leader's snapshot."""
         path = self.snapshot_path(chunk.end_offset, chunk.epoch) + PART_SUFFIX
         if chunk.position == 0:
             if self._partial_snapshot is not None:

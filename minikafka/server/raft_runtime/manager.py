@@ -153,7 +153,6 @@ class RaftManager:
 
     @property
     def leader_epoch(self) -> int:
-        """The current Raft epoch of this node."""
         return self._node.epoch
 
     def leader_endpoint(self) -> tuple[str, int] | None:

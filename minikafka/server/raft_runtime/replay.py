@@ -118,7 +118,6 @@ class MetadataReplay:
 
 
 def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> MetadataImage:
-    """Build the metadata image that a snapshot contains."""
     loader = MetadataLoader(MetadataImage())
     if end_offset > 0:
         loader.replay_batch(
@@ -135,7 +134,6 @@ def image_of_snapshot(end_offset: int, epoch: int, snapshot: Snapshot) -> Metada
 def _replay(
     batch: MetadataBatch, records: Callable[..., None], control: Callable[..., None]
 ) -> None:
-    """Pass a batch to `records` or to `control`, depending on its type."""
     position = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
     if batch.records is None:
         control(**position, kraft_version=batch.kraft_version)

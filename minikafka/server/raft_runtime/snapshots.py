@@ -185,7 +185,6 @@ class MetadataSnapshots:
         return sorted(found, key=lambda snapshot: snapshot[:2])
 
     def _size_below(self, offset: int) -> int:
-        """Estimate the number of bytes in the log below `offset`."""
         log = self._log
         count = log.log_end_offset - log.log_start_offset
         below = min(max(offset - log.log_start_offset, 0), count)

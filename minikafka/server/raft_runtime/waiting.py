@@ -56,7 +56,6 @@ class LeaderWaitLogger:
             self.close()
 
     def close(self) -> None:
-        """Cancel the warning timer."""
         if self._timer is not None:
             self._timer.cancel()
         self._timer, self._was_reported = None, False

@@ -35,7 +35,6 @@ class CommitQueue(Generic[T]):
         waiting.append((end_offset, entry))
 
     def take(self) -> T:
-        """Remove and return the oldest entry."""
         return self._waiting.popleft()[1]
 
     def take_committed(self, high_watermark: int) -> list[T]:
@@ -53,7 +52,6 @@ class CommitQueue(Generic[T]):
             waiting.pop()
 
     def __iter__(self) -> Iterator[T]:
-        """Iterate over the waiting entries, oldest first."""
         return (entry for _, entry in self._waiting)
 
     def take_all(self) -> list[T]:

@@ -57,7 +57,6 @@ def complete(
 
 
 def original_replicas(partition: PartitionImage) -> list[int]:
-    """Return the replicas that the partition had before its reassignment began."""
     return [r for r in partition.replicas if r not in partition.adding_replicas]
 
 

@@ -42,7 +42,6 @@ class GroupSeries:
                     yield group_id, topic, dict(topics.get(topic, ()))
 
     def write_members(self, out: Exposition) -> Iterator[None]:
-        """Write the number of members of each group."""
         members = out.gauge("kafka_consumergroup_members", "Number of members in the group.")
         for state in self._states():
             for group_id in [

@@ -52,7 +52,6 @@ class ProviderKeys:
         self._is_wanted = asyncio.Event()
 
     def validator(self, config: MechanismConfig) -> JwtValidator:
-        """Return a validator that checks tokens against these keys."""
         return JwtValidator(
             self,
             audiences=config.value("sasl.oauthbearer.expected.audience"),

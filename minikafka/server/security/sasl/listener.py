@@ -43,7 +43,6 @@ class SaslListener:
         self.wall_clock = wall_clock
 
     def new_authenticator(self) -> SaslAuthenticator:
-        """Create the authenticator for a new connection."""
         return SaslAuthenticator(lambda: self.mechanisms)
 
 

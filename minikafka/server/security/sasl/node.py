@@ -53,7 +53,6 @@ class NodeSasl:
         self._provider_keys: dict[str, ProviderKeys] = {}
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
-        """Create the SASL configuration for the listener called `name`."""
         listener = self._listeners[name] = SaslListener(
             self._offered(settings, name),
             max_receive_bytes=settings.of_listener(name, "sasl.server.max.receive.size"),

@@ -68,7 +68,6 @@ class UnsecuredLogin:
         }
 
     def token(self, wall_ms: int) -> str:
-        """Return a new unsigned token that is issued at `wall_ms`."""
         times = {"iat": wall_ms // 1000, "exp": wall_ms / 1000 + self._lifetime_s}
         parts = (json.dumps(part).encode() for part in ({"alg": "none"}, self._claims | times))
         return "".join(urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts)

@@ -49,7 +49,6 @@ def read_trusted(content: bytes) -> list[Certificate]:
 
 
 def encode(label: bytes, der: bytes, headers: bytes = b"") -> bytes:
-    """Encode DER data as one PEM block that OpenSSL can read."""
     starts = range(0, len(der), _LINE_BYTES)
     lines = b"".join(binascii.b2a_base64(der[start : start + _LINE_BYTES]) for start in starts)
     return b"-----BEGIN %s-----\n%s%s-----END %s-----\n" % (label, headers, lines, label)

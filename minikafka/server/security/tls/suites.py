@@ -55,7 +55,6 @@ class Suites(NamedTuple):
     warnings: tuple[str, ...]
 
     def restrict(self, context: ssl.SSLContext) -> None:
-        """Restrict `context` to these TLS versions and cipher suites."""
         context.minimum_version, context.maximum_version = min(self.versions), max(self.versions)
         context.set_ciphers(":".join((*(self.of_tls_12 or ["HIGH"]), _SECURITY_LEVEL)))
 
