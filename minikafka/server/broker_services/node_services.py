@@ -1,4 +1,4 @@
-"""What handlers may reach: the parts of this node, each made and owned by its module."""
+"""Containers that give request handlers access to the components of this node."""
 
 from __future__ import annotations
 
@@ -12,10 +12,16 @@ from minikafka.server.broker_services.auto_creation import AutoTopicCreationMana
 from minikafka.server.broker_services.broker_channels import BrokerChannels
 from minikafka.server.broker_services.departed_brokers import DepartedBrokers
 from minikafka.server.broker_services.producer_ids import ProducerIdManager
-from minikafka.server.broker_services.transactions.managers import TransactionManagers
+from minikafka.server.broker_services.transactions.add_partitions_to_txn_manager import (
+    AddPartitionsToTxnManager,
+)
+from minikafka.server.broker_services.transactions.marker_channel_manager import (
+    TransactionMarkerChannelManager,
+)
 from minikafka.server.coordinators.group_service import group_coordinators
 from minikafka.server.coordinators.runtime.interfaces import BrokerParts
 from minikafka.server.coordinators.share_service import ShareCoordinators
+from minikafka.server.coordinators.transaction_service import transaction_coordinators
 from minikafka.server.replication.appending import RecordAppender
 from minikafka.server.replication.reading import PartitionReader
 from minikafka.server.replication.transaction_verification import TransactionVerification
@@ -27,6 +33,10 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.controller import Controller
     from minikafka.server.broker_services.share.group_states import GroupStates
     from minikafka.server.broker_services.share.managers import ShareManagers
+    from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
+    from minikafka.server.coordinators.transaction.coordinator_shard import (
+        TransactionCoordinatorShard,
+    )
     from minikafka.server.metadata.image import MetadataImage, TopicImage
     from minikafka.server.raft_runtime.manager import RaftManager
     from minikafka.server.replication.fetch_session import FetchSessionCache
@@ -37,7 +47,7 @@ if TYPE_CHECKING:
 
 
 class NodeServices:
-    """What the handlers of every listener may reach, the controller's among them."""
+    """The components that are available to handlers on both broker and controller listeners."""
 
     def __init__(
         self,
@@ -70,33 +80,54 @@ class NodeServices:
             )
 
     def has_caught_up(self) -> bool:
-        """Whether `image` has all from before this start. A broker gets its services only then."""
+        """Return whether `image` includes all metadata that was committed before startup.
+
+        This is always true on a broker, which creates its services only after catching up.
+        """
         return True
 
     @property
     def node_id(self) -> int:
-        """This node's id."""
         return self.settings.node_id
 
 
 class ControllerServices(NodeServices):
-    """What the handlers of the controller's listener may reach.
+    """The components that are available to handlers on a controller listener.
 
-    Its `controller` only decides in this process: who is not the active controller says so.
+    Here `controller` never forwards a request. A standby controller returns NOT_CONTROLLER.
     """
 
-    def __init__(self, quorum: RaftManager, **of_node: Any) -> None:
-        """`of_node`: what `NodeServices` takes."""
-        super().__init__(**of_node)
+    def __init__(self, quorum: RaftManager, **node_kwargs: Any) -> None:
+        """The keyword arguments are passed on to `NodeServices`."""
+        super().__init__(**node_kwargs)
         self.quorum = quorum
 
     def has_caught_up(self) -> bool:
-        """The controllers' listener is open from the start: the quorum needs it."""
+        """Return whether the quorum has caught up. The controller listener opens before that."""
         return self.quorum.has_caught_up()
 
 
+class TransactionManagers:
+    """Holds a broker's transaction `coordinators`, its sender of `markers` and its `verifier`."""
+
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        broker: BrokerParts,
+        producer_ids: ProducerIdManager,
+        channels: BrokerChannels,
+    ) -> None:
+        self.coordinators: CoordinatorRuntime[TransactionCoordinatorShard] = (
+            transaction_coordinators(settings, broker, producer_ids.next, lambda: self.markers)
+        )
+        self.markers: TransactionMarkerChannelManager = TransactionMarkerChannelManager(
+            self.coordinators, broker, channels
+        )
+        self.verifier = AddPartitionsToTxnManager(settings, self.coordinators, broker, channels)
+
+
 class BrokerServices(NodeServices):
-    """What the handlers of the clients' listeners may reach; one per broker."""
+    """The components that are available to handlers on a broker's client listeners."""
 
     def __init__(
         self,
@@ -104,10 +135,10 @@ class BrokerServices(NodeServices):
         replicas: ReplicaManager,
         fetch_sessions: FetchSessionCache,
         purgatory: Purgatory,
-        **of_node: Any,
+        **node_kwargs: Any,
     ) -> None:
-        """`of_node`: what `NodeServices` takes."""
-        super().__init__(**of_node)
+        """The remaining keyword arguments are passed on to `NodeServices`."""
+        super().__init__(**node_kwargs)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions
         self.purgatory = purgatory
@@ -145,14 +176,14 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def share_group_states(self) -> GroupStates:
-        """The group coordinators' way to the share coordinators; loaded as late as `share`."""
+        """The component that creates and deletes share group state, imported on first use."""
         from minikafka.server.broker_services.share.group_states import GroupStates
 
         return GroupStates(self.groups, self.share.persister, self.image, self.scope)
 
     @cached_property
     def share(self) -> ShareManagers:
-        """What serves share groups; a broker that has none never loads it (ADR 16)."""
+        """The components that serve share groups, imported on first use (ADR 16)."""
         from minikafka.server.broker_services.share.managers import ShareManagers
 
         return ShareManagers(

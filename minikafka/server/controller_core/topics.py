@@ -1,6 +1,6 @@
-"""CreateTopics (19) and DeleteTopics (20).
+"""Handles CreateTopics and DeleteTopics.
 
-Each topic of a request fails by itself; the texts are Kafka's, as client logs show them.
+Errors are reported per topic. The error messages match Kafka's, because they appear in client logs.
 """
 
 from __future__ import annotations
@@ -58,28 +58,28 @@ DEFAULT = -1
 def create_topics(
     state: ControllerState, request: CreateTopicsRequest, context: ControllerRequestContext
 ) -> Decision[CreateTopicsResponse]:
-    """New topics. Answers come in the order asked for, duplicates and denied ones last."""
+    """Create topics. Results are in request order, with duplicate and unauthorized topics last."""
     by_name: dict[str, list[CreatableTopic]] = {}
     for topic in request.topics:
         by_name.setdefault(topic.name, []).append(topic)
-    named_once = [asked[0] for asked in by_name.values() if len(asked) == 1]
+    named_once = [requested[0] for requested in by_name.values() if len(requested) == 1]
     refused = [
         _refusal(name, _invalid_request("Duplicate topic name."))
-        for name, asked in by_name.items()
-        if len(asked) > 1
+        for name, requested in by_name.items()
+        if len(requested) > 1
     ]
     allowed = []
-    for asked in named_once:
-        if _may_create(context.caller, asked.name):
-            allowed.append(asked)
+    for requested in named_once:
+        if _may_create(context.caller, requested.name):
+            allowed.append(requested)
         else:
             denial = KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
-            refused.append(_refusal(asked.name, denial))
+            refused.append(_refusal(requested.name, denial))
     try:
         _check_partition_count(state, allowed)
         records, results = _new_topics(state, allowed, context)
     except KafkaError as error:
-        records, results = [], [_refusal(asked.name, error) for asked in allowed]
+        records, results = [], [_refusal(requested.name, error) for requested in allowed]
     results = [_as_shown_to(context.caller, result) for result in results]
     if request.validate_only:
         records = []
@@ -91,7 +91,7 @@ def _may_create(caller: Caller, name: str) -> bool:
 
 
 def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
-    """Who may create a topic need not be allowed to see its configs (KIP-525)."""
+    """Remove the configs from `result` if the caller is not allowed to describe them (KIP-525)."""
     if result.error_code or caller.may(Right.DESCRIBE_TOPIC_CONFIGS, result.name):
         return result
     return CreatableTopicResult(
@@ -103,15 +103,18 @@ def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopic
 
 
 def _check_partition_count(state: ControllerState, topics: list[CreatableTopic]) -> None:
-    """Checked before anything is placed: a request may ask for two billion partitions."""
+    """Raise `POLICY_VIOLATION` if the request would create too many partitions.
+
+    This runs before replica placement, because a request can specify two billion partitions.
+    """
     count = 0
-    for asked in topics:
-        if asked.assignments:
-            count += len(asked.assignments)
-        elif asked.num_partitions == DEFAULT:
+    for requested in topics:
+        if requested.assignments:
+            count += len(requested.assignments)
+        elif requested.num_partitions == DEFAULT:
             count += state.settings.num_partitions
         else:
-            count += max(asked.num_partitions, 0)
+            count += max(requested.num_partitions, 0)
     if count > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request."
@@ -121,23 +124,26 @@ def _check_partition_count(state: ControllerState, topics: list[CreatableTopic])
 def _new_topics(
     state: ControllerState, topics: list[CreatableTopic], context: ControllerRequestContext
 ) -> tuple[list[MetadataRecord], list[CreatableTopicResult]]:
-    """Each topic fails by itself, unless there are too many records: then KafkaError for all."""
+    """Return the records that create the topics, and a result for each topic.
+
+    Raises `POLICY_VIOLATION` for the whole request if it would produce too many records.
+    """
     records: list[MetadataRecord] = []
     results = []
-    # Describing the configs is most of the work, and many topics are often created with the same.
+    # Describing the configs is the most expensive step, and topics often share the same configs.
     described: dict[tuple[tuple[str, str | None], ...], list[CreatableTopicConfigs]] = {}
-    for asked in topics:
+    for requested in topics:
         try:
-            partitions = _new_topic(state, asked)
+            partitions = _new_topic(state, requested)
             context.charge(len(partitions))
         except KafkaError as error:
-            results.append(_refusal(asked.name, error))
+            results.append(_refusal(requested.name, error))
         else:
-            given = tuple((config.name, config.value) for config in asked.configs)
+            given = tuple((config.name, config.value) for config in requested.configs)
             if given not in described:
                 described[given] = _describe_configs(state, given)
-            results.append(_created(state, asked, partitions, described[given]))
-            records += _topic_records(state, asked, results[-1], partitions)
+            results.append(_created(state, requested, partitions, described[given]))
+            records += _topic_records(state, requested, results[-1], partitions)
     if len(records) > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
@@ -145,23 +151,26 @@ def _new_topics(
     return records, results
 
 
-def _new_topic(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
-    """The partitions of the topic asked for; KafkaError if it may not exist."""
-    _check_name(state, asked.name)
-    configs = {config.name: config.value for config in asked.configs}
+def _new_topic(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
+    """Validate a requested topic and return its partitions.
+
+    Raises `KafkaError` if it is invalid.
+    """
+    _check_name(state, requested.name)
+    configs = {config.name: config.value for config in requested.configs}
     try:
         validate_topic_configs(configs, state.settings)
     except SettingError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
-    if asked.assignments:
-        return _assigned(state, asked)
-    replication_factor = asked.replication_factor
+    if requested.assignments:
+        return _assigned(state, requested)
+    replication_factor = requested.replication_factor
     if replication_factor != DEFAULT and replication_factor <= 0:
         raise KafkaError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             "Replication factor must be larger than 0, or -1 to use the default value.",
         )
-    count = asked.num_partitions
+    count = requested.num_partitions
     if count != DEFAULT and count <= 0:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS,
@@ -190,19 +199,19 @@ def _check_name(state: ControllerState, name: str) -> None:
         )
 
 
-def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionImage]:
-    """Partitions on the brokers that the request names."""
-    if asked.replication_factor != DEFAULT:
+def _assigned(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
+    """Return the partitions of a topic that has a manual replica assignment."""
+    if requested.replication_factor != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but replication factor was not set to -1."
         )
-    if asked.num_partitions != DEFAULT:
+    if requested.num_partitions != DEFAULT:
         raise _invalid_request(
             "A manual partition assignment was specified, but numPartitions was not set to -1."
         )
     partitions: dict[int, PartitionImage] = {}
     replication_factor: int | None = None
-    for assignment in asked.assignments:
+    for assignment in requested.assignments:
         index = assignment.partition_index
         if index in partitions:
             raise invalid_assignment(
@@ -218,12 +227,12 @@ def _assigned(state: ControllerState, asked: CreatableTopic) -> list[PartitionIm
 
 def _created(
     state: ControllerState,
-    asked: CreatableTopic,
+    requested: CreatableTopic,
     partitions: list[PartitionImage],
     configs: list[CreatableTopicConfigs],
 ) -> CreatableTopicResult:
     return CreatableTopicResult(
-        name=asked.name,
+        name=requested.name,
         topic_id=state.new_uuid(),
         error_message=None,
         num_partitions=len(partitions),
@@ -256,53 +265,53 @@ def _describe_configs(
 
 def _topic_records(
     state: ControllerState,
-    asked: CreatableTopic,
+    requested: CreatableTopic,
     result: CreatableTopicResult,
     partitions: list[PartitionImage],
 ) -> Iterable[MetadataRecord]:
-    yield TopicRecord(name=asked.name, topic_id=result.topic_id)
-    changed = {config.name: config.value for config in asked.configs}
+    yield TopicRecord(name=requested.name, topic_id=result.topic_id)
+    changed = {config.name: config.value for config in requested.configs}
     for name, value in changed.items():
         yield ConfigRecord(
-            resource_type=TOPIC_RESOURCE, resource_name=asked.name, name=name, value=value
+            resource_type=TOPIC_RESOURCE, resource_name=requested.name, name=name, value=value
         )
-    yield from elr_records(state, (TOPIC_RESOURCE, asked.name), changed)
+    yield from elr_records(state, (TOPIC_RESOURCE, requested.name), changed)
     yield from partition_records(state, result.topic_id, partitions)
 
 
 def delete_topics(
     state: ControllerState, request: DeleteTopicsRequest, context: ControllerRequestContext
 ) -> Decision[DeleteTopicsResponse]:
-    """Topics named (up to v5) or named or identified (v6) are removed, with their configs."""
+    """Delete topics and their configs. Since version 6, topics can also be specified by id."""
     if not state.settings.delete_topic_enable:
         if context.version < 3:
             raise _invalid_request("This version does not support topic deletion.")
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED)
-    asked = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
+    requested = request.topics or [DeleteTopicState(name=name) for name in request.topic_names]
     records: list[MetadataRecord] = []
     responses = []
-    # Thousands may be asked for at once: everything about the others is counted beforehand.
-    times = Counter((topic.name, topic.topic_id) for topic in asked)
+    # A request may name thousands of topics, so duplicates are counted once in advance.
+    times = Counter((topic.name, topic.topic_id) for topic in requested)
     named_once = {
         name for (name, topic_id), count in times.items() if topic_id == ZERO_UUID and count == 1
     }
-    identified = {topic.topic_id for topic in asked if topic.name is None}
+    identified = {topic.topic_id for topic in requested if topic.name is None}
     for name, topic_id in times:
-        state_asked = DeleteTopicState(name=name, topic_id=topic_id)
-        result = DeletableTopicResult(name=state_asked.name, topic_id=state_asked.topic_id)
+        entry = DeleteTopicState(name=name, topic_id=topic_id)
+        result = DeletableTopicResult(name=entry.name, topic_id=entry.topic_id)
         try:
-            _check_naming(state_asked, times[name, topic_id])
+            _check_naming(entry, times[name, topic_id])
             topic = _topic_to_delete(state, context.caller, result)
             context.charge(len(topic.partitions))
         except KafkaError as error:
             result.error_code = error.code
             result.error_message = error.message
         else:
-            if state_asked.name is None and topic.name in named_once:
-                continue  # Refused below its name, and so not deleted at all.
+            if entry.name is None and topic.name in named_once:
+                continue  # The entry that names this topic is rejected, so it is not deleted.
             result.name = topic.name
             result.topic_id = topic.topic_id
-            if state_asked.name is not None and topic.topic_id in identified:
+            if entry.name is not None and topic.topic_id in identified:
                 result.error_code = ErrorCode.INVALID_REQUEST
                 result.error_message = (
                     "The provided topic name maps to an ID that was already supplied."
@@ -326,9 +335,11 @@ def _check_naming(wanted: DeleteTopicState, times: int) -> None:
 def _topic_to_delete(
     state: ControllerState, caller: Caller, result: DeletableTopicResult
 ) -> TopicImage:
-    """The topic that `result` names; that gets its name if the caller may know it.
+    """Look up the topic that `result` refers to, and check that the caller may delete it.
 
-    Who may not describe a name is not told whether it exists. Raises KafkaError 3, 29, 100.
+    The topic's name is stored in `result` if the caller may describe the topic. A caller without
+    that permission does not learn whether a name exists. Raises `UNKNOWN_TOPIC_OR_PARTITION`,
+    `UNKNOWN_TOPIC_ID` or `TOPIC_AUTHORIZATION_FAILED`.
     """
     may_delete_all = caller.may(Right.DELETE_IN_CLUSTER)
     if result.name is None:

@@ -1,7 +1,7 @@
-"""The log's lines on what the active controller changes, and at whose wish (docs/logging.md).
+"""Logs each metadata change that the active controller makes, and who requested it.
 
-They are made of a decision's records, so no command can change something untold. Passwords, keys
-and sensitive values never appear.
+The log lines are derived from the records of a decision, so no command can make an unlogged change.
+Passwords, keys and sensitive values are never logged. See docs/logging.md.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.changes")
 
 Line = tuple[Any, ...]
-"""A template and its arguments."""
+"""A logging format string followed by its arguments."""
 
 PARTITIONS_NAMED: Final = 10
-"""Of one decision; the others are counted."""
+"""The number of partitions that are logged individually per decision. The rest are summarized."""
 _RESOURCES: Final = {
     TOPIC_RESOURCE: "topic",
     BROKER_RESOURCE: "broker",
@@ -48,7 +48,7 @@ _UNCLEAN: Final = 1
 
 
 def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]:
-    """A line for each change; `image` is the state before the records."""
+    """Return a log line for each change in `records`. `image` is the state before the changes."""
     if not records or not logger.isEnabledFor(logging.INFO):
         return []
     by_type: dict[int, list[Any]] = defaultdict(list)
@@ -63,13 +63,14 @@ def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]
 
 
 def log_changes(lines: Sequence[Line], cause: str) -> None:
-    """The records have been written; `cause` ends each line."""
+    """Log `lines` after their records have been written, appending `cause` to each line."""
     for template, *arguments in lines:
-        logger.info(template + "; %s", *arguments, cause)  # one kind for each template
+        # Each template counts as a separate kind of message for rate limiting.
+        logger.info(template + "; %s", *arguments, cause)
 
 
 def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
-    """Who has asked, and by which API."""
+    """Return the log text that names the sender and the API of a request."""
     api = type(request).__name__.removesuffix("Request")
     if caller is THIS_NODE:
         return f"by this node ({api})"
@@ -77,11 +78,11 @@ def cause_of(request: Message, client_id: str | None, caller: Caller) -> str:
 
 
 def periodic_cause(records: Sequence[Any]) -> str:
-    """Why the controller has decided this without being asked."""
+    """Return the log text that explains why a periodic task produced `records`."""
     for record in records:
         if record.api_key == types.BROKER_REGISTRATION_CHANGE:
-            return f"broker {record.broker_id} has timed out (broker.session.timeout.ms)"
-    return "by the controller's periodic check"
+            return f"the session of broker {record.broker_id} timed out (broker.session.timeout.ms)"
+    return "triggered by the controller's periodic check"
 
 
 def _new_partitions(
@@ -93,12 +94,17 @@ def _new_partitions(
         by_topic[partition.topic_id].append(partition)
     for topic_id, added in by_topic.items():
         if topic_id in created:
-            line = "topic %s is created with %d partitions, replication factor %d"
+            line = "created topic %s with %d partitions, replication factor %d"
             yield line, created[topic_id], len(added), len(added[0].replicas)
         else:
             topic = image.topics_by_id[topic_id]
             count = len(topic.partitions)
-            yield "topic %s grows from %d to %d partitions", topic.name, count, count + len(added)
+            yield (
+                "expanded topic %s from %d to %d partitions",
+                topic.name,
+                count,
+                count + len(added),
+            )
 
 
 def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
@@ -114,22 +120,26 @@ def _configs(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
             change = f"{key}={record.value}" + ("" if before is None else f" (was {before})")
         changes[resource].append(change)
     for (kind, name), changed in changes.items():
-        line = "configs of %s %s are changed: %s"
+        line = "changed configs of %s %s: %s"
         yield line, _RESOURCES.get(kind, kind), name or "<default>", ", ".join(changed)
 
 
 def _partition_changes(image: MetadataImage, records: Sequence[Any]) -> Iterator[Line]:
-    """What may lose records or stops a partition is named first."""
-    told = [each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)]
-    told.sort(key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER))
-    for record in told[:PARTITIONS_NAMED]:
+    """Yield log lines for partition changes, with the most serious changes first."""
+    reported = [
+        each for each in records if each.leader != types.LEADER_UNCHANGED or _has_lists(each)
+    ]
+    reported.sort(
+        key=lambda each: (each.leader_recovery_state != _UNCLEAN, each.leader != NO_LEADER)
+    )
+    for record in reported[:PARTITIONS_NAMED]:
         topic = image.topics_by_id[record.topic_id]
         if changes := ", ".join(_differences(topic.partitions[record.partition_id], record)):
             yield "partition %s-%d: %s", topic.name, record.partition_id, changes
-    if others := told[PARTITIONS_NAMED:]:
+    if others := reported[PARTITIONS_NAMED:]:
         yield (
-            "%d more partitions change: %d get a leader, %d of them unclean, %d have none, "
-            "%d get another ISR",
+            "%d more partitions changed: %d with a new leader (%d by unclean election), %d "
+            "without a leader, %d with a new ISR",
             len(others),
             sum(each.leader >= 0 for each in others),
             sum(each.leader_recovery_state == _UNCLEAN for each in others),
@@ -149,34 +159,34 @@ def _differences(before: PartitionImage, record: Any) -> Iterator[str]:
         )
         yield f"leader {old} -> {new} in epoch {before.leader_epoch + 1}"
     if record.leader_recovery_state == _UNCLEAN:
-        yield "by an unclean election, which may lose records"
+        yield "unclean leader election (records may be lost)"
     if record.isr is not None:
         yield f"ISR {before.isr} -> {record.isr}"
     if record.replicas is not None:
         yield f"replicas {before.replicas} -> {record.replicas}"
     if record.removing_replicas:
-        yield f"to be removed {record.removing_replicas}"
+        yield f"removing replicas {record.removing_replicas}"
 
 
 def _other(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.REMOVE_TOPIC:
             topic = image.topics_by_id[record.topic_id]
-            return "topic %s is deleted with its %d partitions", topic.name, len(topic.partitions)
+            return "deleted topic %s with %d partitions", topic.name, len(topic.partitions)
         case types.FEATURE_LEVEL:
-            return "feature %s is set to level %d", record.name, record.feature_level
+            return "set feature %s to level %d", record.name, record.feature_level
         case types.CLIENT_QUOTA:
             entity = (f"{e.entity_type}={e.entity_name or '<default>'}" for e in record.entity)
             value = "none" if record.remove else record.value
-            return "quota %s of %s is set to %s", record.key, ",".join(entity), value
+            return "set quota %s of %s to %s", record.key, ",".join(entity), value
         case _:
-            return _of_brokers(record) or _of_rights(image, record)
+            return _broker_change(record) or _security_change(image, record)
 
 
-def _of_brokers(record: Any) -> Line | None:
+def _broker_change(record: Any) -> Line | None:
     match record.api_key:
         case types.REGISTER_BROKER:
-            return "broker %d is registered in epoch %d", record.broker_id, record.broker_epoch
+            return "broker %d is registered with epoch %d", record.broker_id, record.broker_epoch
         case types.UNREGISTER_BROKER:
             return "broker %d is unregistered", record.broker_id
         case types.BROKER_REGISTRATION_CHANGE if record.fenced:
@@ -186,26 +196,28 @@ def _of_brokers(record: Any) -> Line | None:
                 "fenced" if record.fenced > 0 else "unfenced",
             )
         case types.BROKER_REGISTRATION_CHANGE if record.in_controlled_shutdown:
-            return "broker %d begins a controlled shutdown", record.broker_id
+            return "broker %d started a controlled shutdown", record.broker_id
         case _:
             return None
 
 
-def _of_rights(image: MetadataImage, record: Any) -> Line | None:
+def _security_change(image: MetadataImage, record: Any) -> Line | None:
     match record.api_key:
         case types.ACCESS_CONTROL_ENTRY:
-            return "ACL is created: %s", _acl(record)
+            return "created ACL: %s", _acl(record)
         case types.REMOVE_ACCESS_CONTROL_ENTRY:
-            return "ACL is deleted: %s", _acl(image.acls[record.id])
+            return "deleted ACL: %s", _acl(image.acls[record.id])
         case types.USER_SCRAM_CREDENTIAL | types.REMOVE_USER_SCRAM_CREDENTIAL:
             what = "set" if record.api_key == types.USER_SCRAM_CREDENTIAL else "deleted"
             mechanism = SCRAM_BY_NUMBER[record.mechanism].name
-            return "the %s credential of user %s is %s", mechanism, record.name, what
+            return "the %s credential of user %s was %s", mechanism, record.name, what
         case types.DELEGATION_TOKEN:
             what = "renewed" if record.token_id in image.delegation_tokens else "created"
-            return "a delegation token of %s is %s", record.owner, what
+            return "a delegation token of %s was %s", record.owner, what
         case types.REMOVE_DELEGATION_TOKEN:
-            return "a delegation token of %s ends", image.delegation_tokens[record.token_id].owner
+            return "removed a delegation token of %s", image.delegation_tokens[
+                record.token_id
+            ].owner
         case _:
             return None
 

@@ -1,8 +1,8 @@
-"""The one gate of a node: every request of every connection passes `Dispatcher.serve`.
+"""The single entry point for all requests that a node serves.
 
-It reads the header, checks the version, decodes the request and makes its context, which knows the
-connection. `Dispatcher.handle` then calls the handler and sends the response. While the cluster has
-quotas, a `Throttler` stands between the two.
+`Dispatcher.serve` reads the header, checks the version, decodes the request and creates its
+context. `Dispatcher.handle` then calls the handler and sends the response. If the cluster has
+client quotas, a `Throttler` runs between these two steps.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from functools import partial
 from struct import error as StructError
-from typing import Any
+from typing import Generic, TypeVar, cast, overload
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
@@ -25,16 +25,18 @@ from minikafka.server.dispatch.throttling import Throttler
 from minikafka.server.network.exchange import Exchange
 from minikafka.server.security.authorizer.caller import THIS_NODE, Caller
 
-Interceptor = Callable[[Api, Any, Any], None]
-"""Takes a decoded request with its API and context; answers it, or hands it to `handle`."""
+ServicesT = TypeVar("ServicesT", bound=BrokerServices | ControllerServices)
+ContextT = TypeVar("ContextT", bound=NodeContext)
+
+Interceptor = Callable[[Api, RequestContext, Message], None]
+"""A broker's hook that answers each decoded request or passes it to `Dispatcher.handle`."""
 
 
-class Dispatcher:
-    """Serves the frames of one kind of listener: for clients, or for the quorum when its services
-    are the controller's.
+class Dispatcher(Generic[ServicesT, ContextT]):
+    """Serves the requests of broker listeners or controller listeners, depending on `services`.
 
-    `interceptor` gets every request in the place of `handle`. The test kit sets it, and so does
-    `metrics` for the few requests that it times.
+    If `interceptor` is set, it receives every request instead of `handle`. The test kit sets it,
+    and so does `metrics` for the few requests that it times.
     """
 
     __slots__ = (
@@ -47,27 +49,37 @@ class Dispatcher:
         "throttler",
     )
 
+    @overload
+    def __init__(
+        self: BrokerDispatcher, services: BrokerServices, modules: Mapping[ApiKey, str]
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Dispatcher[ControllerServices, ControllerContext],
+        services: ControllerServices,
+        modules: Mapping[ApiKey, str],
+    ) -> None: ...
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
-        """`modules` names the module of each served API's handler."""
+        """`modules` maps each served API to the module that contains its handler."""
         is_controller = isinstance(services, ControllerServices)
-        self.services: Any = services
-        self.interceptor: Interceptor | None = None
+        self.services = cast("ServicesT", services)
+        self.interceptor: Callable[[Api, ContextT, Message], None] | None = None
         self._advertised = ADVERTISED_CONTROLLER if is_controller else ADVERTISED_BROKER
         self._modules = modules
-        self._make_context: type[NodeContext] = (
-            ControllerContext if is_controller else RequestContext
+        self._make_context = cast(
+            "type[ContextT]", ControllerContext if is_controller else RequestContext
         )
         self._apis: dict[int, Api] = {}
         self.throttler = Throttler(services) if isinstance(services, BrokerServices) else None
         if isinstance(services, BrokerServices):
-            services.channels.serve_own = self._serve_own_request
+            services.channels.serve_own = partial(self._serve_own_request, services)
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """Decode and handle one request frame (without its size prefix).
+        """Decode and handle one request frame, which excludes the size prefix.
 
-        Raises `ProtocolError` for what Kafka answers by closing the connection.
+        Raises `ProtocolError` for a request on which Kafka would close the connection.
         """
         try:
             key, version, correlation_id, client_id_size = unpack_fixed(frame)
@@ -78,7 +90,7 @@ class Dispatcher:
         if codec is None:
             if not api.min_version <= version <= api.max_version:
                 if key != ApiKey.API_VERSIONS:
-                    raise ProtocolError(_why_not_served(api, version))
+                    raise ProtocolError(_unsupported_version_message(api, version))
                 self._refuse_version(api, exchange, correlation_id)
                 return
             codec = api.codec(version)
@@ -96,17 +108,23 @@ class Dispatcher:
         )
         if self.services.image.client_quotas and self.throttler is not None:
             handle = self.interceptor or self.handle
-            self.throttler.serve(handle, api, context, partial(decode, frame, position), len(frame))
+            self.throttler.serve(
+                handle,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
+                api,
+                context,  # type: ignore[arg-type]  # only a BrokerDispatcher has a throttler
+                partial(decode, frame, position),
+                len(frame),
+            )
             return
         request, _ = decode(frame, position)
         (self.interceptor or self.handle)(api, context, request)
 
     def handle(self, api: Api, context: NodeContext, request: Message) -> None:
-        """Call the handler, and send what it returns, now or when that is ready."""
+        """Call the API's handler and send its response, immediately or once it is ready."""
         try:
             result = api.handler(context, request)
         except Exception as error:
-            if _is_clients_fault(error):
+            if _is_malformed_request(error):
                 raise
             result = error_response(context, request, api.refusal, error)
         if isinstance(result, Message):
@@ -119,10 +137,15 @@ class Dispatcher:
             waiting = self._await(api, context, request, result)
             self.services.scope.spawn(waiting, f"serve {api.key.name}", awaits=result)
 
-    def _serve_own_request(self, request: Message, on_response: Callable[[Message], None]) -> None:
-        """Answer this broker itself, without connection or codec, perhaps before this returns."""
+    def _serve_own_request(
+        self, services: BrokerServices, request: Message, on_response: Callable[[Message], None]
+    ) -> None:
+        """Serve a request from this broker to itself, without a connection or encoding.
+
+        `on_response` may be called before this method returns.
+        """
         api = self._apis.get(request.api_key) or self._load(request.api_key)
-        context = _OwnRequest(self.services, api, on_response)
+        context = _OwnRequest(services, api, on_response)
         try:
             result = api.handler(context, request)
             if isinstance(result, Generator):
@@ -130,22 +153,22 @@ class Dispatcher:
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:
-            assert isinstance(result, Message), "coordinators and leaders answer without tasks"
+            assert isinstance(result, Message), "a handler of local requests must not be async"
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:
-        """ApiVersions, which must be answered in any version, in the body of version 0."""
+        """Answer an ApiVersions request of an unsupported version with a v0 error response."""
         encode = api.codec(0)[1]
         context = self._make_context(
             self.services, exchange, api.key, 0, correlation_id, None, 0, encode
         )
         response = api.refusal(context, None, KafkaError(ErrorCode.UNSUPPORTED_VERSION))
-        assert response is not None, "its refusal always answers"
+        assert response is not None, "ApiVersions must have an error response"
         context.send_response(response)
 
     def _load(self, key: int) -> Api:
         if key not in self._modules:
-            raise ProtocolError(f"api key {key} is not served here")
+            raise ProtocolError(f"api key {key} is not served on this listener")
         name = ApiKey(key)
         api = self._apis[key] = Api(name, self._advertised[name], self._modules[name])
         return api
@@ -157,7 +180,7 @@ class Dispatcher:
         try:
             response = await result
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
-            if _is_clients_fault(error):
+            if _is_malformed_request(error):
                 context.exchange.close(str(error))
                 return
             response = error_response(context, request, api.refusal, error)
@@ -165,8 +188,12 @@ class Dispatcher:
             respond(context, request, response, api.refusal)
 
 
+BrokerDispatcher = Dispatcher[BrokerServices, RequestContext]
+"""The dispatcher of a broker's client listeners."""
+
+
 class _OwnRequest(RequestContext):
-    """In the newest version, as between brokers of one release."""
+    """The context of a request from this broker to itself, which uses the newest API version."""
 
     def __init__(
         self, services: BrokerServices, api: Api, on_response: Callable[[Message], None]
@@ -182,11 +209,11 @@ class _OwnRequest(RequestContext):
         return THIS_NODE
 
     def send_response(self, response: Message) -> None:
-        """Hand the response over as it is."""
+        """Pass the response to the callback without encoding it."""
         self._on_response(response)
 
 
-def _why_not_served(api: Api, version: int) -> str:
+def _unsupported_version_message(api: Api, version: int) -> str:
     title = api.key.name.title().replace("_", "")
     dropped = "; Kafka 4 has dropped the older ones" if 0 <= version < api.min_version else ""
     return (
@@ -195,8 +222,9 @@ def _why_not_served(api: Api, version: int) -> str:
     )
 
 
-def _is_clients_fault(error: Exception) -> bool:
-    """Whether Kafka would close the connection: what the client sent cannot be understood. What we
-    made and cannot be written is our own fault.
+def _is_malformed_request(error: Exception) -> bool:
+    """Return whether `error` means that the request is malformed, which closes the connection.
+
+    A response that cannot be encoded is the broker's fault and does not count.
     """
     return isinstance(error, ProtocolError) and not isinstance(error, UnencodableMessage)

@@ -1,7 +1,8 @@
-"""The node's HTTP port: `/metrics`, `/livez` and `/readyz`, from before its start to its end.
+"""Serves `/metrics`, `/livez` and `/readyz` over HTTP, including during startup and shutdown.
 
-Requests arrive in the server's thread, which touches nothing of the node but its phase. While that
-may hold the node's event loop the thread answers alone; else it asks the loop.
+Requests arrive on the HTTP server's thread, which reads only the node's phase. During phases that
+may block the node's event loop, that thread responds without using the loop. Otherwise it runs the
+work on the loop.
 """
 
 from __future__ import annotations
@@ -29,16 +30,16 @@ _LOG = logging.getLogger("minikafka.metrics")
 
 _LOOP_TIMEOUT_S: Final = 10.0
 SCRAPES_MAX: Final = 4
-"""So many are made or being sent at once, each with its whole text in memory."""
+"""The maximum number of concurrent scrapes. Each scrape holds its whole response in memory."""
 
 
 class MetricsEndpoint:
-    """Owns the port until `close`."""
+    """The HTTP server for metrics and health checks. It keeps its port open until `close`."""
 
     def __init__(
         self, settings: BrokerSettings, status: NodeStatus, disk: Disk, wall_clock: WallClock
     ) -> None:
-        """Raises ListenError."""
+        """Start listening. Raises `ListenError` if the port cannot be bound."""
         self._settings = settings
         self._status = status
         self._started_s = wall_clock.now_ms() / 1000
@@ -53,56 +54,66 @@ class MetricsEndpoint:
             text = f"cannot listen on {host}:{port} (minikafka.metrics.port): {error}"
             raise ListenError(text) from error
         self.address = "METRICS", host, self._server.port
-        _LOG.info("/metrics, /livez and /readyz, without a login, on %s:%d", *self.address[1:])
+        _LOG.info(
+            "serving /metrics, /livez and /readyz without authentication on %s:%d",
+            *self.address[1:],
+        )
 
     def close(self) -> None:
-        """Safe a second time."""
+        """Stop the HTTP server. Calling this method again has no effect."""
         self._server.close()
 
     async def _serve(self, path: str, send: Send) -> None:
         if path == "/metrics":
             await self._send_metrics(send)
         elif path in ("/livez", "/readyz"):
-            is_live, obstacle = await self._probe()
-            is_well = is_live if path == "/livez" else obstacle is None
-            status = HTTPStatus.OK if is_well else HTTPStatus.SERVICE_UNAVAILABLE
-            await send(text_response(status, obstacle or "ok"))
+            is_live, reason = await self._probe()
+            is_healthy = is_live if path == "/livez" else reason is None
+            status = HTTPStatus.OK if is_healthy else HTTPStatus.SERVICE_UNAVAILABLE
+            await send(text_response(status, reason or "ok"))
         else:
-            await send(text_response(HTTPStatus.NOT_FOUND, "there are /metrics, /livez, /readyz"))
+            await send(
+                text_response(
+                    HTTPStatus.NOT_FOUND,
+                    "not found; the available paths are /metrics, /livez and /readyz",
+                )
+            )
 
     async def _send_metrics(self, send: Send) -> None:
         if self._scrape_count >= SCRAPES_MAX:
-            await send(text_response(HTTPStatus.SERVICE_UNAVAILABLE, "too many scrapes at once"))
+            await send(text_response(HTTPStatus.SERVICE_UNAVAILABLE, "too many concurrent scrapes"))
             return
         self._scrape_count += 1
         try:
             out, phase = Exposition(), self._status.phase
             write_process(out, self._settings, phase, self._started_s)
-            if not phase.works_on_disk:
+            if not phase.is_disk_bound:
                 await self._server.in_node_loop(self._scraper.write(out))
             await send(Response(HTTPStatus.OK, out.take_text(), CONTENT_TYPE))
         finally:
             self._scrape_count -= 1
 
     async def _probe(self) -> tuple[bool, str | None]:
-        """Whether the node lives, and why it is not ready."""
+        """Return whether the node is live, and the reason why it is not ready (None if it is)."""
         if (phase := self._status.phase) is not Phase.RUNNING:
             return True, phase.text
         try:
             async with asyncio.timeout(_LOOP_TIMEOUT_S):
-                return True, await self._server.in_node_loop(self._obstacle())
+                return True, await self._server.in_node_loop(self._not_ready_reason())
         except TimeoutError:
-            return False, f"its event loop has not answered in {_LOOP_TIMEOUT_S:g} s"
+            return False, f"the node's event loop did not respond within {_LOOP_TIMEOUT_S:g} s"
 
-    async def _obstacle(self) -> str | None:
-        """Of a node that runs. One that loses the quorum stays ready: it serves what it leads, and
-        all nodes would be taken out of service together.
+    async def _not_ready_reason(self) -> str | None:
+        """Return the reason why a running node is not ready, or None if it is ready.
+
+        A node that loses the quorum stays ready. It can still serve the partitions that it leads,
+        and otherwise all nodes would be taken out of service at the same time.
         """
         quorum = self._status.quorum
-        assert quorum is not None, "it has started"
+        assert quorum is not None, "a running node must have a quorum"
         if not quorum.has_caught_up():
-            return "waits for a leader of the quorum, and its metadata"
+            return "waiting for a leader of the quorum and for the cluster metadata"
         registered = quorum.image.brokers.get(self._settings.node_id)
         if self._settings.is_broker and (registered is None or registered.fenced):
-            return "the controller has fenced it"
+            return "the controller has fenced this broker"
         return None

@@ -1,4 +1,4 @@
-"""How far a node has come in its start or stop, and which of its parts exist by now."""
+"""Tracks a node's startup or shutdown phase, and the components that have started so far."""
 
 from __future__ import annotations
 
@@ -14,32 +14,35 @@ if TYPE_CHECKING:
 
 
 class Phase(Enum):
-    """In their order. `broker_state` is Kafka's BrokerState; `text` is for the operator."""
+    """The phases of a node's lifecycle, in order.
 
-    FINDING_CLUSTER = 1, "starting: asks the quorum for the id of the cluster"
-    OPENING = 1, "starting: opens its directories and the metadata log"
-    REGISTERING = 1, "starting: waits for a controller to register it"
-    RECOVERING = 2, "starting: loads and recovers the logs of its partitions"
-    UNFENCING = 2, "starting: waits for the controller to unfence it"
+    `broker_state` is Kafka's BrokerState value, and `text` describes the phase to the operator.
+    """
+
+    FINDING_CLUSTER = 1, "starting: requesting the cluster id from the controllers"
+    OPENING = 1, "starting: opening the log directories and the metadata log"
+    REGISTERING = 1, "starting: waiting for a controller to register this broker"
+    RECOVERING = 2, "starting: loading and recovering partition logs"
+    UNFENCING = 2, "starting: waiting for the controller to unfence this broker"
     RUNNING = 3, "running"
-    HANDING_OVER = 6, "stopping: hands its partitions over"
-    CLOSING = 7, "stopping: closes connections and logs"
+    CONTROLLED_SHUTDOWN = 6, "stopping: controlled shutdown in progress"
+    CLOSING = 7, "stopping: closing connections and logs"
 
     def __init__(self, broker_state: int, text: str) -> None:
         self.broker_state = broker_state
         self.text = text
 
     @property
-    def works_on_disk(self) -> bool:
-        """Whether it takes as long as there is data, and may hold the event loop meanwhile."""
+    def is_disk_bound(self) -> bool:
+        """Whether the phase's duration grows with the data on disk and may block the event loop."""
         return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
 
 
 class NodeStatus:
-    """Written by the node. `watchers` are told of each phase that it enters.
+    """The node's current phase and components. `watchers` are called on each phase change.
 
-    `quorum` is there once it has started, `dispatcher`, that of the clients' listeners, from
-    UNFENCING on. Only `phase` may be read from another thread.
+    `quorum` is set once the quorum has started. `dispatcher`, which serves the client listeners, is
+    set from the UNFENCING phase on. Only `phase` may be read from another thread.
     """
 
     def __init__(self) -> None:
@@ -50,7 +53,6 @@ class NodeStatus:
         self.listeners: list[Listeners] = []
 
     def enter(self, phase: Phase) -> None:
-        """The node goes on to `phase`."""
         self.phase = phase
         for watcher in self.watchers:
             watcher(phase)

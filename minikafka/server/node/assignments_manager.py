@@ -1,9 +1,9 @@
-"""Tells the controller of replicas in another log directory than the metadata says (KIP-858).
+"""Reports to the controller when a replica's log directory differs from the metadata (KIP-858).
 
-That is so for all replicas after a disk was replaced, and for new ones of a broker with several
-directories where the controller leaves the choice to it, as Apache Kafka's does. The controller
-must know: when a directory fails, it elects others for the partitions in it; and a replica that the
-metadata puts into a directory that no longer exists cannot be elected.
+This happens to all replicas after a disk is replaced. It also happens to new replicas if the
+controller lets the broker choose the directory, as Apache Kafka's controller does. The controller
+needs the right directories to elect new leaders when a directory fails. It also cannot elect a
+replica whose recorded directory no longer exists.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.broker")
 
 _PAUSE_S = 0.5
-"""Between requests: gives the metadata time to follow, and new replicas time to add up."""
+"""The pause between requests, which lets the metadata catch up and more changes accumulate."""
 _REPLICAS_PER_REQUEST = 2250
-"""As many as Apache Kafka's brokers send at once."""
+"""The maximum number of replicas per request, which is the same as in Apache Kafka."""
 
 
 class AssignmentsManager:
-    """Keeps the replicas of one broker whose directory the metadata may have wrong."""
+    """Tracks the local replicas whose directory in the metadata may be wrong."""
 
     def __init__(
         self,
@@ -65,7 +65,10 @@ class AssignmentsManager:
         replicas.on_misplaced = self._check
 
     async def run(self) -> None:
-        """Report each until the metadata has it. The broker is registered with its directories."""
+        """Keep sending AssignReplicasToDirs requests until the metadata matches the disk.
+
+        The broker must already be registered with its directories.
+        """
         while True:
             await self._found.wait()
             self._found.clear()
@@ -78,7 +81,10 @@ class AssignmentsManager:
                 try:
                     await self._controller.handle(request, 0, None)
                 except KafkaError as error:
-                    _LOG.warning("the directories of replicas are not assigned yet: %s", error)
+                    _LOG.warning(
+                        "failed to report replica directories to the controller, retrying: %s",
+                        error,
+                    )
                 await asyncio.sleep(_PAUSE_S)
 
     def _started(self, partition: Partition) -> None:
@@ -90,10 +96,10 @@ class AssignmentsManager:
             self._found.set()
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
-        """Where a replica is, if that is not where the metadata puts it."""
+        """Return a replica's actual directory if it differs from the metadata, otherwise None."""
         found = self._image.partition(topic, index)
-        said = None if found is None else found.directory_of(self._node_id)
-        if found is None or said is None:
+        recorded = None if found is None else found.directory_of(self._node_id)
+        if found is None or recorded is None:
             return None
         logs = self._replicas.log_manager
         directory = logs.directory_of(topic, index)
@@ -102,10 +108,13 @@ class AssignmentsManager:
             directory = future.directory
         if directory is None:
             return LOST if logs.absent.is_lost((topic, index), found) else None
-        return None if directory.meta.directory_id == said else directory.meta.directory_id
+        return None if directory.meta.directory_id == recorded else directory.meta.directory_id
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
-        """The next misplaced replicas by directory; forgets those that the metadata has right."""
+        """Return the next batch of replicas to report, grouped by directory.
+
+        Replicas whose metadata is now correct are dropped from the pending set.
+        """
         found: dict[UUID, dict[UUID, AssignReplicasToDirsRequestTopicData]] = {}
         count = 0
         for key in list(self._misplaced):

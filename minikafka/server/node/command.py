@@ -1,7 +1,7 @@
-"""The command `minikafka-broker`: from arguments, file and environment to a running broker.
+"""Implements `minikafka-broker`, which loads the configuration and runs a node.
 
-Exit codes: 0 after SIGTERM, SIGINT or SIGHUP, 1 when the broker cannot start or fails, 2 for wrong
-arguments or settings, 128 + number at a second signal.
+The exit status is 0 after SIGTERM, SIGINT or SIGHUP, 1 if the node fails to start or fails later,
+and 2 for invalid arguments or settings. A second signal exits with 128 plus the signal number.
 """
 
 import logging
@@ -32,31 +32,33 @@ USAGE_ERROR = 2
 _LOG = logging.getLogger("minikafka.settings")
 
 
-def run_command(words: Sequence[str]) -> int:
-    """Runs a broker until it is told to stop; returns the exit code."""
+def run_command(args: Sequence[str]) -> int:
+    """Parse the command line, run a node until it stops, and return the exit status."""
     try:
-        line = parse_command_line(words)
+        line = parse_command_line(args)
     except UsageError as error:
-        return _usage_error(f"{error} (--help tells more)")
+        return _usage_error(f"{error} (see --help)")
     if line.help or line.version:
         sys.stdout.write(HELP if line.help else f"minikafka {__version__}\n")
         return 0
     if not __debug__:
-        return _usage_error("does not run under python -O: its rules are assertions")
-    with ExitStack() as until_the_end:
+        return _usage_error(
+            "cannot run under python -O, because the broker's safety checks are assertions"
+        )
+    with ExitStack() as cleanup:
         try:
             loaded = _load(line)
             temporary = line.dev and not _names_a_directory(loaded)
             if temporary:
-                loaded.values["log.dirs"] = _temporary_directory(until_the_end)
+                loaded.values["log.dirs"] = _temporary_directory(cleanup)
             settings = loaded.settings(system_properties(os.environ))
             require_allowed_urls(settings.originals, settings.system_properties)
         except (SettingError, TextFileError, OSError) as error:
             return _usage_error(str(error))
         set_up_logging(settings.minikafka_log_level, settings.minikafka_log_format)
         _warn_of_unknown(loaded)
-        _warn_of_open_references(loaded)
-        _warn_of_what_has_no_effect(settings)
+        _warn_of_unresolved_references(loaded)
+        _warn_of_ineffective_settings(settings)
         return run_broker(
             settings,
             cluster_id=line.cluster_id or _cluster_id_of_image(settings),
@@ -74,7 +76,10 @@ def _announcement(line: CommandLine, *, temporary: bool) -> Announcement | None:
 
 
 def _cluster_id_of_image(settings: BrokerSettings) -> str | None:
-    """`CLUSTER_ID`, which the image apache/kafka formats empty directories with: only for those."""
+    """Return `CLUSTER_ID` from the environment, unless a log directory is already formatted.
+
+    The apache/kafka container image uses this variable to format empty directories.
+    """
     given = os.environ.get("CLUSTER_ID")
     if not given or any(
         os.access(f"{path}/{META_PROPERTIES}", os.F_OK) for path in settings.log_dirs
@@ -89,7 +94,7 @@ def _usage_error(text: str) -> int:
 
 
 def _load(line: CommandLine) -> Loaded:
-    """The values from all sources, over the defaults that the command line implies."""
+    """Load the settings from all sources, on top of the defaults implied by the command line."""
     from_file = None if line.file is None else read_properties(line.file)
     defaults = dict(ALONE) if from_file is None else {}
     if line.dev:
@@ -107,33 +112,35 @@ def _names_a_directory(loaded: Loaded) -> bool:
     return "log.dirs" in loaded.values or "log.dir" in loaded.values
 
 
-def _temporary_directory(until_the_end: ExitStack) -> str:
-    # Imported only for --dev: it costs 3 ms.
+def _temporary_directory(cleanup: ExitStack) -> str:
+    # Import tempfile only for --dev, because the import takes 3 ms.
     from tempfile import TemporaryDirectory
 
-    return until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
+    return cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
 
 
 def _warn_of_unknown(loaded: Loaded) -> None:
     for key, meant in loaded.unknown:
         if is_removed(key):
-            _LOG.warning("%s: ignored, Kafka 4 has no such setting any more", key)
+            _LOG.warning("ignoring setting %s, which was removed in Kafka 4", key)
         elif meant is not None:
-            _LOG.warning("%s: ignored, there is no such setting; %s, perhaps?", key, meant)
+            _LOG.warning("ignoring unknown setting %s; did you mean %s?", key, meant)
         else:
-            _LOG.warning("%s: ignored, there is no such setting", key)
+            _LOG.warning("ignoring unknown setting %s", key)
 
 
-def _warn_of_open_references(loaded: Loaded) -> None:
+def _warn_of_unresolved_references(loaded: Loaded) -> None:
     if "config.providers" not in loaded.values:
         return
     for key, value in loaded.values.items():
         if "${" in value and key not in loaded.references:
-            # Without the value: who writes ${ in a password may mean it.
-            _LOG.warning("%s: ${…} is taken literally, no provider has such a value", key)
+            # Do not log the value, because it may be a password that contains "${".
+            _LOG.warning(
+                "%s: no config provider resolves ${…}, so the value is used literally", key
+            )
 
 
-def _warn_of_what_has_no_effect(settings: BrokerSettings) -> None:
+def _warn_of_ineffective_settings(settings: BrokerSettings) -> None:
     keys = settings.without_effect()
     if keys:
-        _LOG.warning("without effect in this version: %s", ", ".join(keys))
+        _LOG.warning("these settings have no effect in this version: %s", ", ".join(keys))

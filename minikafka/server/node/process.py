@@ -1,8 +1,8 @@
-"""A broker as a process: its event loop, its signals, its end.
+"""Runs a node as a process, and manages its event loop, signals and exit status.
 
-SIGTERM, SIGINT and SIGHUP stop it cleanly (a start that is still under way is given up); a SIGTERM
-or SIGINT a moment later ends the process at once. What the operating system is asked for once in
-the life of a process is set here.
+SIGTERM, SIGINT and SIGHUP trigger a graceful shutdown, or cancel a startup in progress. A second
+SIGTERM or SIGINT exits immediately. This module also applies process-wide settings, such as the
+file descriptor limit.
 """
 
 import asyncio
@@ -26,26 +26,35 @@ from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.local_disk import LocalDisk
 from minikafka.runtime.parent import call_when_orphaned, stop_signals
 from minikafka.server.network.listeners import warn_of_unauthenticated
-from minikafka.server.node.banner import Addresses, shown
+from minikafka.server.node.banner import Addresses, connectable_host
 from minikafka.server.node.broker import Broker
-from minikafka.server.node.log_output import say
+from minikafka.server.node.log_output import print_line
 from minikafka.server.node.server import StartError
 from minikafka.server.settings.broker import BrokerSettings
 
 STOPPED, FAILED = 0, 1
 
 Announcement = Callable[[Addresses, Addresses, Sequence[str], str | None], str]
-"""Makes the text for stdout from the clients' and the controller's addresses, `log.dirs`, and
-`host:port` of the metrics."""
+"""A function that builds the text to print on stdout when the node is ready.
 
-#: objects that must be made before the collector looks at them: what a broker makes for a request
-#: is gone with its answer, by reference counting alone. A pass over so many takes 2 to 3 ms.
+It receives the client addresses, the controller addresses, `log.dirs`, and the `host:port` of the
+metrics endpoint.
+"""
+
+#: The allocation threshold of the youngest garbage collector generation. It can be high because
+#: reference counting frees a request's objects. Collecting this many objects takes 2 to 3 ms.
 _YOUNG_OBJECTS = 20_000
 
-#: packages of which a broker imports nothing
-_NOT_BROKERS = ("minikafka.cli", "minikafka.experiments", "minikafka.sim", "minikafka.testing")
+#: A broker never imports these packages.
+_NON_BROKER_PACKAGES = (
+    "minikafka.cli",
+    "minikafka.experiments",
+    "minikafka.sim",
+    "minikafka.testing",
+)
 
-#: `timeout`, some init processes and terminals send a signal twice, to the process and its group
+#: Signals within this interval count as one, because `timeout`, some init processes and terminals
+#: signal both the process and its group.
 _SAME_SIGNAL_S = 0.2
 
 _LOG = logging.getLogger("minikafka.broker")
@@ -58,16 +67,16 @@ def run_broker(
     announce: Announcement | None,
     parent: int | None,
 ) -> int:
-    """Runs one broker until a signal, a failure or the end of `parent`; returns the exit code."""
+    """Run a node until a signal, a failure or the exit of `parent`, and return the exit status."""
     raise_descriptor_limit()
-    # A terminal with `stty tostop` would stop a background job at its first line.
+    # With `stty tostop`, a terminal would suspend a background job when it first writes output.
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
     with asyncio.Runner(loop_factory=_loop_factory(settings)) as runner:
         return runner.run(_serve(settings, cluster_id, announce, parent))
 
 
 def _loop_factory(settings: BrokerSettings) -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """uvloop's where it is installed and wanted; None stands for asyncio's own."""
+    """Return uvloop's loop factory if enabled and installed, or None for asyncio's default."""
     if not settings.minikafka_uvloop_enable:
         return None
     try:
@@ -118,19 +127,21 @@ async def _start_and_stop(
         _tune_garbage_collector()
         codecs = [name.partition(".")[0] for name in CODEC_MODULES]
         if not all(map(find_spec, codecs)):
-            _LOG.info("to open snappy, lz4 and zstd it needs %s", install_hint("compression"))
-        pin_modules(["minikafka", *codecs], without=_NOT_BROKERS)
+            _LOG.info("decompressing snappy, lz4 and zstd requires %s", install_hint("compression"))
+        pin_modules(["minikafka", *codecs], without=_NON_BROKER_PACKAGES)
         await asyncio.wait((stop_signal, broker.failed), return_when=asyncio.FIRST_COMPLETED)
         if broker.failed.done():
-            _LOG.critical("stops: %s", broker.failed.exception())
+            _LOG.critical("shutting down after a fatal error: %s", broker.failed.exception())
             return FAILED
-        _LOG.info("stops on %s", signal.Signals(stop_signal.result()).name)
+        _LOG.info(
+            "received %s, starting graceful shutdown", signal.Signals(stop_signal.result()).name
+        )
         return STOPPED
     except StartError as error:
         if settings.minikafka_log_format == "json":
-            _LOG.critical("cannot start: %s", error)
+            _LOG.critical("failed to start: %s", error)
         else:
-            say(sys.stderr, f"minikafka-broker: {error}")
+            print_line(sys.stderr, f"minikafka-broker: {error}")
         return FAILED
     finally:
         await broker.stop()
@@ -138,9 +149,10 @@ async def _start_and_stop(
 
 
 def _first_signal(parent: int | None) -> asyncio.Future[int]:
-    """Done with the number of the first stop signal; the second one ends the process.
+    """Install the signal handlers, and return a future for the number of the first stop signal.
 
-    But SIGHUP does not, which a closed terminal sends twice. The end of `parent` counts as one.
+    A second signal exits the process immediately, unless it is SIGHUP, which a closing terminal
+    sends twice. The exit of `parent` counts as a SIGHUP.
     """
     loop = asyncio.get_running_loop()
     first: asyncio.Future[int] = loop.create_future()
@@ -156,7 +168,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
 
     def on_orphaned() -> None:
         if not first.done():
-            _LOG.info("the parent process has ended (see --no-exit-with-parent)")
+            _LOG.info("the parent process has exited (see --no-exit-with-parent)")
             on_signal(signal.SIGHUP)
 
     call_when_orphaned(parent, on_orphaned)
@@ -166,7 +178,7 @@ def _first_signal(parent: int | None) -> asyncio.Future[int]:
 
 
 async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
-    """Whether the broker stands; False when a signal came first and the start was given up."""
+    """Start the node. Return False if a stop signal cancelled the startup."""
     starting = asyncio.get_running_loop().create_task(broker.start(), name="start")
     await asyncio.wait((starting, stop_signal), return_when=asyncio.FIRST_COMPLETED)
     if not starting.done():
@@ -180,7 +192,7 @@ async def _start(broker: Broker, stop_signal: asyncio.Future[int]) -> bool:
 def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement | None) -> None:
     warn_of_unauthenticated(broker.unauthenticated)
     _LOG.info("minikafka %s started, pid %d", __version__, os.getpid())
-    # In Kafka's words, for which test harnesses and container tools wait before they go on.
+    # These lines match Kafka's, because test harnesses and container tools wait for them.
     if settings.is_controller and broker.quorum is not None:
         for user, mechanism in broker.quorum.image.scram_credentials:
             _LOG.info(
@@ -195,14 +207,14 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
         names = {listener.name for listener in settings.broker_listeners()}
         clients = [address for address in broker.addresses if address[0] in names]
         metrics = next(
-            (f"{shown(host)}:{port}" for _, host, port in broker.metrics_addresses), None
+            (f"{connectable_host(host)}:{port}" for _, host, port in broker.metrics_addresses), None
         )
         text = announce(clients, broker.controller_addresses, settings.log_dirs, metrics)
-        say(sys.stdout, text)
+        print_line(sys.stdout, text)
 
 
 def _tune_garbage_collector() -> None:
-    """What the start has made stays for good: the collector never needs to visit it."""
+    """Exclude the long-lived objects from startup from garbage collection, then enable it."""
     gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # a pass over the middle generation stays short
+    gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # The 5 keeps middle-generation collections short.
     gc.enable()

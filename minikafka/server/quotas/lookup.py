@@ -1,4 +1,4 @@
-"""Which quota applies to a client, and with whom it is shared."""
+"""Finds the quota that applies to a client, and the group of clients that shares it."""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
@@ -10,30 +10,30 @@ CONSUMER_BYTE_RATE: Final = "consumer_byte_rate"
 REQUEST_PERCENTAGE: Final = "request_percentage"
 CONTROLLER_MUTATION_RATE: Final = "controller_mutation_rate"
 _CLIENT_ID_MAX: Final = 256
-"""Clients choose their ids, so only this much of one is kept in memory."""
+"""The length to which client ids are truncated, because clients can send arbitrarily long ids."""
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
-Sharers = tuple[str | None, str | None]
-"""(user, client id) of the clients that count together; None stands for any."""
+QuotaGroup = tuple[str | None, str | None]
+"""The (user, client id) of the clients that share a quota. None matches any value."""
 
 
 class Quota(NamedTuple):
-    """`limit` is per second."""
+    """A limit per second, and the clients that share it."""
 
     limit: float
-    sharers: Sharers
+    group: QuotaGroup
 
 
 def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | None:
-    """The most specific entity that has `key` decides, in Kafka's order.
+    """Return the most specific quota for `key`, using Kafka's order of precedence, or None.
 
-    A default (a name of None) gives each user or client id a quota of its own.
+    A default entity, whose name is None, gives each user or client id a separate quota.
     """
     own, default = ("client-id", client_id), ("client-id", None)
     named, unnamed = ("user", user), ("user", None)
     short_id = client_id[:_CLIENT_ID_MAX]
     both, whole_user, whole_id = (user, short_id), (user, None), (None, short_id)
-    candidates: tuple[tuple[QuotaEntity, Sharers], ...] = (
+    candidates: tuple[tuple[QuotaEntity, QuotaGroup], ...] = (
         ((own, named), both),
         ((default, named), both),
         ((named,), whole_user),
@@ -43,7 +43,7 @@ def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | N
         ((own,), whole_id),
         ((default,), whole_id),
     )
-    for entity, sharers in candidates:
+    for entity, group in candidates:
         if entity in quotas and key in (values := quotas[entity]):
-            return Quota(values[key], sharers)
+            return Quota(values[key], group)
     return None

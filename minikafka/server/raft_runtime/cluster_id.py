@@ -1,10 +1,10 @@
-"""Finds the cluster id for an empty directory when none is given (Kafka requires its user to).
+"""Determines the cluster id for an empty directory if the user gave none, as Kafka would require.
 
-- A sole voter makes up an id and creates a new cluster.
-- Otherwise the other controllers are asked (DescribeCluster).
-- If none answers, the voters of a static quorum derive the id from `controller.quorum.voters`: the
-  same on all of them, so that voters that start together on empty disks agree.
-- Everybody else waits until a controller answers: brokers, and nodes of a dynamic quorum.
+- A sole voter generates an id and creates a new cluster.
+- Any other node asks the controllers with DescribeCluster.
+- If no controller responds, a voter in a static quorum derives the id from
+  `controller.quorum.voters`. Voters that start together with empty disks thus get the same id.
+- Brokers and the nodes of a dynamic quorum wait until a controller responds.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ _LOG = logging.getLogger("minikafka.storage")
 
 _VOTERS_NAMESPACE = UUID("6e2f1f0e-6f3b-5d0b-9b5f-6b3a5d8f7c11")
 _CONTROLLERS = 2
-_ANSWER_S = 2.0
+_RESPONSE_TIMEOUT_S = 2.0
 _RETRY_S = 0.5
 
 
 async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> str:
-    """The id of the cluster that this node is to be a part of; for an empty disk."""
+    """Return the id of the cluster that a node with empty directories should join."""
     voters = settings.controller_quorum_voters
     addresses = _controllers(settings)
     is_waiting = False
@@ -50,19 +50,18 @@ async def find_cluster_id(settings: BrokerSettings, builder: ChannelBuilder) -> 
             return derived_cluster_id(voters)
         if not is_waiting:
             is_waiting = True
-            asked = ", ".join(f"{host}:{port}" for host, port in addresses)
-            _LOG.warning("waiting for a controller, which knows the cluster id: %s", asked)
+            requested = ", ".join(f"{host}:{port}" for host, port in addresses)
+            _LOG.warning("waiting for a controller to provide the cluster id: %s", requested)
         await asyncio.sleep(_RETRY_S)
 
 
 def derived_cluster_id(voters: Sequence[Voter]) -> str:
-    """The same id on all nodes with these voters, in whatever order they are configured."""
+    """Return a cluster id that depends only on the set of voters, regardless of their order."""
     text = ",".join(f"{voter.id}@{voter.host}:{voter.port}" for voter in sorted(voters))
     return uuid_text(uuid5(_VOTERS_NAMESPACE, text))
 
 
 def _controllers(settings: BrokerSettings) -> list[tuple[str, int]]:
-    """(host, port) of the other controllers that the settings name."""
     voters = settings.controller_quorum_voters
     if voters:
         return [(voter.host, voter.port) for voter in voters if voter.id != settings.node_id]
@@ -84,10 +83,10 @@ async def _first_answer(
 
 
 async def _ask(builder: ChannelBuilder, host: str, port: int, client_id: str) -> str | None:
-    channel = await builder.open(host, port, client_id=client_id, timeout_s=_ANSWER_S)
+    channel = await builder.open(host, port, client_id=client_id, timeout_s=_RESPONSE_TIMEOUT_S)
     try:
         request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
-        answer = await channel.call(request, DescribeClusterResponse, _ANSWER_S)
+        answer = await channel.call(request, DescribeClusterResponse, _RESPONSE_TIMEOUT_S)
     finally:
         channel.close()
     return None if answer.error_code else answer.cluster_id

@@ -1,4 +1,4 @@
-"""Opens a node's connections to other nodes (Kafka: ChannelBuilders.clientChannelBuilder)."""
+"""Opens a node's connections to other nodes (Kafka's ChannelBuilders.clientChannelBuilder)."""
 
 from __future__ import annotations
 
@@ -25,8 +25,10 @@ C = TypeVar("C", bound=Channel)
 
 
 class ChannelBuilder:
-    """Every channel from this node to one listener of the others is opened here: those of replica
-    fetchers and transaction coordinators, of the quorum, and to the active controller.
+    """Opens connections to one listener of other nodes, with that listener's TLS and SASL settings.
+
+    Replica fetchers, transaction coordinators, the Raft client and the controller channel all use
+    it.
     """
 
     def __init__(self, login: NodeLogin | None = None, tls: SslFactory | None = None) -> None:
@@ -35,17 +37,22 @@ class ChannelBuilder:
         self._tls_failures: dict[tuple[str, int], str] = {}
 
     async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
-        """Connect, agree on versions and log in, each within `timeout_s`. Raises ConnectFailed."""
+        """Connect, negotiate API versions and authenticate, allowing `timeout_s` for each step.
+
+        Raises `ConnectFailed` if any step fails.
+        """
         if self._login is None:
             return await self._connect(Channel, (host, port), client_id, timeout_s)
         channel = await self._connect(SaslChannel, (host, port), client_id, timeout_s)
         with ExitStack() as on_failure:
-            on_failure.callback(channel.close, "not logged in")
+            on_failure.callback(channel.close, "authentication did not complete")
             try:
                 async with asyncio.timeout(timeout_s):
                     await self._login.log_in(channel, timeout_s)
             except TimeoutError:
-                raise ConnectFailed(f"{host}:{port}: no login in {timeout_s:g} s") from None
+                raise ConnectFailed(
+                    f"{host}:{port}: authentication timed out after {timeout_s:g} s"
+                ) from None
             except ChannelError as error:
                 raise ConnectFailed(f"{host}:{port}: {error}") from error
             on_failure.pop_all()
@@ -65,7 +72,7 @@ class ChannelBuilder:
         return channel
 
     def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
-        """Callers take a failure for a node that is down, and try again in silence."""
+        """Log a new TLS failure, because callers would otherwise retry silently."""
         while not isinstance(error, ssl.SSLError):
             if error.__cause__ is None:
                 return
@@ -73,4 +80,4 @@ class ChannelBuilder:
         reason = tls_reason(error)
         if self._tls_failures.get(address) != reason:
             self._tls_failures[address] = reason
-            logger.error("the TLS handshake with %s:%d has failed: %s", *address, reason)
+            logger.error("TLS handshake with %s:%d failed: %s", *address, reason)

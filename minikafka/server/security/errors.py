@@ -1,32 +1,33 @@
-"""What goes wrong when security is set up, and when a peer says who it is."""
+"""Exceptions for invalid security settings and for failed TLS handshakes."""
 
 import ssl
 from typing import Final
 
 _TLS_REASONS: Final = {
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "no certificate was shown (ssl.client.auth=required)",
-    "NO_SHARED_CIPHER": "no cipher suite is common to both ends (ssl.cipher.suites)",
-    "UNSUPPORTED_PROTOCOL": "no version of TLS is common to both ends (ssl.enabled.protocols)",
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "no client certificate (ssl.client.auth=required)",
+    "NO_SHARED_CIPHER": "the peers have no cipher suite in common (ssl.cipher.suites)",
+    "UNSUPPORTED_PROTOCOL": "the peers have no TLS version in common (ssl.enabled.protocols)",
 }
 
 
 class SecurityConfigError(Exception):
-    """Settings ask for security that cannot be had.
+    """Raised when the security settings are invalid or unsupported.
 
-    The text is one line for the operator. It names keys and files, and never a secret.
+    The message is a single line for the operator. It may name settings and files, but never
+    contains a secret.
     """
 
 
 class HandshakeRefused(Exception):
-    """TLS does not let a client in; the text says why, for the log."""
+    """Raised when a client is rejected during the TLS handshake. The message is for the log."""
 
 
 def tls_reason(error: ssl.SSLError) -> str:
-    """Why TLS has failed, in words for the log."""
+    """Return a readable explanation of a TLS error for the log."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"the certificate is not accepted: {error.verify_message}"
+        return f"certificate verification failed: {error.verify_message}"
     reason = getattr(error, "reason", None) or str(error)
     words = reason.lower().replace("_", " ")
     if "alert " in words:
-        return f"the other end has sent the alert: {words.partition('alert ')[2]}"
+        return f"the peer sent a TLS alert: {words.partition('alert ')[2]}"
     return _TLS_REASONS.get(reason, words)

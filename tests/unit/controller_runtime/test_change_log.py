@@ -1,4 +1,4 @@
-"""What the active controller logs of its changes."""
+"""Tests the log lines that the active controller writes for metadata changes."""
 
 from __future__ import annotations
 
@@ -28,9 +28,7 @@ async def node(make_node: Any, caplog: pytest.LogCaptureFixture) -> Any:
     return made
 
 
-async def test_secrets_are_changed_and_not_told(
-    node: Any, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_secrets_are_not_logged(node: Any, caplog: pytest.LogCaptureFixture) -> None:
     values = {"listener.name.a.ssl.key.password": "secret", "x.y": "secret", "max.connections": "9"}
     changes = [configs.AlterableConfig(name=key, value=value) for key, value in values.items()]
     resource = configs.AlterConfigsResource(resource_type=4, resource_name="1", configs=changes)
@@ -44,11 +42,13 @@ async def test_secrets_are_changed_and_not_told(
     await node.host.handle(request, 0, "tool", ALICE)
     assert "ssl.key.password=[hidden]" in caplog.text
     assert "max.connections=9" in caplog.text
-    assert f"the SCRAM-SHA-256 credential of user bob is set{BY_ALICE}" in caplog.text
+    assert f"the SCRAM-SHA-256 credential of user bob was set{BY_ALICE}" in caplog.text
     assert "secret" not in "".join(caplog.messages)
 
 
-async def test_rights_come_and_go(node: Any, caplog: pytest.LogCaptureFixture) -> None:
+async def test_acl_creation_and_deletion_are_logged(
+    node: Any, caplog: pytest.LogCaptureFixture
+) -> None:
     acl = create_acls.AclCreation(
         resource_type=2,
         resource_name="orders",
@@ -71,19 +71,19 @@ async def test_rights_come_and_go(node: Any, caplog: pytest.LogCaptureFixture) -
     await node.host.handle(delete_acls.DeleteAclsRequest(filters=[everything]), 3, "tool", ALICE)
     told = f"ALLOW User:bob from * to READ on TOPIC orders (LITERAL){BY_ALICE}"
     assert caplog.messages == [
-        f"ACL is created: {told} (CreateAcls)",
-        f"ACL is deleted: {told} (DeleteAcls)",
+        f"created ACL: {told} (CreateAcls)",
+        f"deleted ACL: {told} (DeleteAcls)",
     ]
 
 
-async def test_many_partitions_that_lose_their_leader_take_few_lines(
+async def test_large_leadership_change_is_summarized(
     node: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     await node.create("t", 500)
     caplog.clear()
     node.host.fence_dead_broker(1, node.quorum.image.brokers[1].epoch)
     fenced, first, *named, others = caplog.messages
-    assert fenced == "broker 1 is fenced; the process of broker 1 has ended"
+    assert fenced == "broker 1 is fenced; the process of broker 1 has exited"
     assert first.startswith("partition t-0: leader 1 -> none in epoch 1")
     assert len(named) == PARTITIONS_NAMED - 1
-    assert others.startswith("490 more partitions change: 0 get a leader")
+    assert others.startswith("490 more partitions changed: 0 with a new leader")

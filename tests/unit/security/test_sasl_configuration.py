@@ -1,4 +1,4 @@
-"""Where a listener's JAAS comes from, and which settings end the start."""
+"""Tests the lookup of a listener's JAAS entry, and the SASL settings that fail at startup."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
-from minikafka.server.security.sasl.mechanism import LoginRefused
+from minikafka.server.security.sasl.mechanism import SaslAuthenticationError
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.keys.sasl import (
@@ -36,7 +36,7 @@ def mechanisms(values: dict[str, str], options: str = ""):
     ("own_section", "own_property", "user"),
     [("", "", "general"), ("client", "", "own"), ("client", "user_given=x", "given")],
 )
-async def test_the_property_goes_before_the_listeners_section_and_that_before_the_general_one(
+async def test_jaas_precedence_is_property_then_listener_section_then_general_section(
     own_section: str, own_property: str, user: str, tmp_path: Path
 ) -> None:
     (tmp_path / "jaas").write_text(
@@ -49,16 +49,16 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
     server = mechanisms(values, options)["PLAIN"].new_server()
     assert server.evaluate(f"\0{user}\0x".encode(), 0).principal.name == user
     for other in {"general", "own", "given", "other"} - {user}:
-        with pytest.raises(LoginRefused):
+        with pytest.raises(SaslAuthenticationError):
             server.evaluate(f"\0{other}\0x".encode(), 0)
 
 
 @pytest.mark.parametrize(
-    ("values", "said"),
+    ("values", "expected"),
     [
         ({"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, r"GSSAPI \(Kerberos\).* is not supported"),
-        ({"sasl.enabled.mechanisms": "plain"}, "Choose among PLAIN"),
-        ({"sasl.enabled.mechanisms": ""}, "names no mechanism"),
+        ({"sasl.enabled.mechanisms": "plain"}, "Use one of PLAIN"),
+        ({"sasl.enabled.mechanisms": ""}, "CLIENT is empty"),
         (BETWEEN_BROKERS, r"sasl.mechanism.inter.broker.protocol .*GSSAPI"),
         (
             BETWEEN_BROKERS
@@ -75,9 +75,9 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
         ({OF_PLAIN + HANDLER: JWT_VALIDATOR}, "of another mechanism"),
         ({"principal.builder.class": JAVA_PACKAGE + "ByTenant"}, "ByTenant"),
         ({OF_OAUTH + "sasl.oauthbearer.jwt.validator.class": JAVA_PACKAGE + "Lax"}, "Lax"),
-        ({JWKS: "file:/keys"}, "unsigned tokens would be taken"),
-        ({OF_OAUTH + JWKS: "file:/keys"}, "unsigned tokens would be taken"),
-        ({HANDLER: JWT_VALIDATOR}, "unsigned tokens would be taken"),
+        ({JWKS: "file:/keys"}, "unsigned tokens would be accepted"),
+        ({OF_OAUTH + JWKS: "file:/keys"}, "unsigned tokens would be accepted"),
+        ({HANDLER: JWT_VALIDATOR}, "unsigned tokens would be accepted"),
         ({OF_OAUTH + HANDLER: JWT_VALIDATOR}, f"{JWKS} must be set"),
         ({OF_OAUTH + JAAS: f"{OAUTHBEARER} unsecuredValidatorAllowableClockSkewMs=hush;"}, "Skew"),
         (
@@ -89,8 +89,8 @@ async def test_the_property_goes_before_the_listeners_section_and_that_before_th
         ),
     ],
 )
-async def test_what_cannot_be_followed_ends_the_start(values: dict[str, str], said: str) -> None:
-    with pytest.raises((SecurityConfigError, SettingError), match=said) as raised:
+async def test_invalid_settings_fail_startup(values: dict[str, str], expected: str) -> None:
+    with pytest.raises((SecurityConfigError, SettingError), match=expected) as raised:
         mechanisms(values)
     assert "hush" not in str(raised.value)
 
@@ -102,15 +102,15 @@ async def test_a_jaas_file_is_read_only_when_it_is_needed(tmp_path: Path) -> Non
         mechanisms({OF_PLAIN + JAAS: ""}, options)
 
 
-async def test_unsigned_tokens_that_are_enabled_later_are_warned_of_once(caplog) -> None:
+async def test_enabling_unsigned_tokens_dynamically_warns_once(caplog) -> None:
     settings = BrokerSettings.parse(SETTINGS | {"sasl.enabled.mechanisms": "PLAIN"})
     security = NodeSecurity(settings, WallClock(), Scope("test", print))
     for _ in range(2):
         security.reconfigure(BrokerSettings.parse(SETTINGS))
-    assert caplog.text.count("the listener CLIENT takes unsigned tokens") == 1
+    assert caplog.text.count("the listener CLIENT accepts unsigned tokens") == 1
 
 
-def test_the_address_of_a_provider_must_be_allowed() -> None:
+def test_provider_url_must_be_allowed() -> None:
     values = {JWKS: "file:/keys", OF_OAUTH + HANDLER: JWT_VALIDATOR}
     key = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
     require_allowed_urls(values, {key: "file:/other,file:/keys"})

@@ -1,6 +1,6 @@
-"""ListGroups (16), DescribeGroups (15), DeleteGroups (42): groups for administrators.
+"""Handlers of ListGroups (key 16), DescribeGroups (key 15) and DeleteGroups (key 42).
 
-Each broker knows the groups that it coordinates; administrators ask all of them.
+A broker knows only the groups that it coordinates, so admin clients query every broker.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from minikafka.protocol.messages.list_groups import (
     ListGroupsResponse,
 )
 from minikafka.runtime.slices import Steps
-from minikafka.server.api.coordinator_listing import answer_with_all
+from minikafka.server.api.coordinator_listing import respond_with_listing
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
@@ -42,27 +42,29 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.coordinators")
 
 _MESSAGE_SINCE = 6
-_DELETED = "group %s is deleted with its offsets; by %s"
+_DELETED = "group %s and its offsets were deleted by %s"
 
 
 @handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
 def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
-    """Every group of this broker that the client may describe, or all if it may describe the
-    cluster. All of it fails while one partition is loading.
+    """List the groups that this broker coordinates and that the client may describe.
+
+    A client that may describe the cluster sees all groups. The whole request fails while any
+    coordinator partition is loading.
     """
     caller = context.caller
     sees_all = caller.may(Right.DESCRIBE_CLUSTER)
 
-    def of_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
+    def list_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
         for group in shard.list_groups(request.states_filter, request.types_filter):
             yield group if sees_all or caller.may(Right.DESCRIBE_GROUP, group.group_id) else None
 
-    return answer_with_all(
+    return respond_with_listing(
         context,
         request,
         context.services.groups,
         element_type=ListedGroup,
-        of_shard=of_shard,
+        list_shard=list_shard,
         make_response=lambda groups: ListGroupsResponse(groups=groups),
     )
 
@@ -79,7 +81,7 @@ def _refuse_description(
 def refuse_descriptions(
     context: RequestContext, request: DescribeGroupsRequest, error: KafkaError
 ) -> DescribeGroupsResponse:
-    """The error at every group asked for."""
+    """Build a DescribeGroups response that reports `error` for every requested group."""
     return DescribeGroupsResponse(
         groups=[_refuse_description(context, group_id, error) for group_id in request.groups]
     )
@@ -87,7 +89,7 @@ def refuse_descriptions(
 
 @handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
 def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> Steps[None]:
-    """Each group by itself."""
+    """Describe the requested classic groups. Errors are reported per group."""
     caller = context.caller
 
     def describe(group_id: str, shard: GroupCoordinatorShard) -> DescribedGroup:
@@ -119,7 +121,7 @@ def _refuse_deletion(group_id: str, error: KafkaError) -> DeletableGroupResult:
 def refuse_deletions(
     context: RequestContext, request: DeleteGroupsRequest, error: KafkaError
 ) -> DeleteGroupsResponse:
-    """The error at every group asked for."""
+    """Build a DeleteGroups response that reports `error` for every requested group."""
     return DeleteGroupsResponse(
         results=[_refuse_deletion(group_id, error) for group_id in request.groups_names]
     )
@@ -127,7 +129,7 @@ def refuse_deletions(
 
 @handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
 def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Steps[None]:
-    """Each group by itself; only groups without members can go."""
+    """Delete the requested groups, which must have no members. Errors are reported per group."""
     wanted = list(dict.fromkeys(request.groups_names))
     whole = LongResponse(
         context,
@@ -157,7 +159,7 @@ def _delete(
     group = shard.state.modern_groups.get(group_id)
     if group is None or group.kind.commits_offsets:
         shard.delete_group(group_id, waiter, decision)
-        decision.log(_DELETED, group_id, context.who)
+        decision.log(_DELETED, group_id, context.client_description)
     else:
         context.services.scope.spawn(
             _delete_share_group(context, group_id, waiter), "delete a share group"
@@ -165,11 +167,11 @@ def _delete(
 
 
 async def _delete_share_group(context: RequestContext, group_id: str, waiter: Waiter) -> None:
-    """The share coordinator has its progress, which must go first."""
+    """Delete a share group after deleting its state from the share coordinator."""
     try:
         await context.services.share_group_states.delete_group(group_id)
     except KafkaError as error:
         waiter.fail(error)
     else:
-        logger.info(_DELETED, group_id, context.who)
+        logger.info(_DELETED, group_id, context.client_description)
         waiter.answer(DeletableGroupResult(group_id=group_id))

@@ -1,8 +1,9 @@
-"""ShareFetch (key 78) and ShareAcknowledge (key 79), v1-2: a member takes records of a queue, and
-says what has become of them (KIP-932).
+"""Handlers of ShareFetch (key 78, v1-2) and ShareAcknowledge (key 79, v1-2).
 
-v2 modes of acquiring (KIP-1206), renewal of locks (KIP-1222). Acknowledgements come first, and are
-answered when the share coordinator has them; so a fetch finds the window as they have left it.
+Members of a share group use these APIs to acquire and acknowledge records (KIP-932). v2 adds
+acquire modes (KIP-1206) and lock renewal (KIP-1222). The broker applies a request's
+acknowledgements first and waits until the share coordinator has stored them. Only then does it
+acquire new records.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _RIGHTS: Final = (Right.READ_GROUP, Right.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
-    """The code at the top, without partitions; a text only where it says what to do."""
+    """Build a response with a top-level error. Only UNSUPPORTED_VERSION includes a message."""
     kind = ShareFetchResponse if context.api_key == ApiKey.SHARE_FETCH else ShareAcknowledgeResponse
     text = error.message if error.code == ErrorCode.UNSUPPORTED_VERSION else None
     return kind(error_code=int(error.code), error_message=text)
@@ -60,26 +61,36 @@ def refuse(context: RequestContext, request: Request, error: KafkaError) -> Mess
 
 @handles(ApiKey.SHARE_FETCH, refusal=refuse, checks=_RIGHTS)
 def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
-    """Acknowledge, then acquire. Raises KafkaError 30, 35, 42, 122, 123."""
+    """Apply the request's acknowledgements and then acquire records for the member.
+
+    Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
+    or INVALID_SHARE_SESSION_EPOCH.
+    """
     group_id, member_id = _member(context, request)
     manager, epoch = context.services.share.partitions, request.share_session_epoch
-    said = {place: batches for place, batches in _named(request).items() if batches}
-    asks_for = request.max_wait_ms or request.min_bytes or request.max_bytes or request.max_records
+    acknowledgements = {
+        topic_partition: batches
+        for topic_partition, batches in _acknowledgements_by_partition(request).items()
+        if batches
+    }
+    has_fetch_limits = (
+        request.max_wait_ms or request.min_bytes or request.max_bytes or request.max_records
+    )
     if (
         request.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT)
-        or (request.is_renew_ack and asks_for)
-        or (epoch == INITIAL_EPOCH and said)
+        or (request.is_renew_ack and has_fetch_limits)
+        or (epoch == INITIAL_EPOCH and acknowledgements)
     ):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if epoch != INITIAL_EPOCH:
         session = manager.sessions.advance(group_id, member_id, epoch)
-    elif context.exchange.closed:  # Nothing would end its session.
+    elif context.exchange.closed:  # A session on a closed connection would never be removed.
         return
     else:
         try:
             session = manager.open_session(group_id, member_id, context.exchange.connection)
         except KafkaError as error:
-            _LateRefusal(context, request, error)
+            _DelayedErrorResponse(context, request, error)
             return
     for topic in request.topics if epoch != FINAL_EPOCH else ():
         for partition in topic.partitions:
@@ -89,36 +100,44 @@ def fetch(context: RequestContext, request: ShareFetchRequest) -> None:
             manager.forget(session, (forgotten.topic_id, index))
     deadline_ms = context.now_ms() + request.max_wait_ms
     _acknowledge(
-        context, request, session, said, partial(_fetch, context, request, session, deadline_ms)
+        context,
+        request,
+        session,
+        acknowledgements,
+        partial(_fetch, context, request, session, deadline_ms),
     )
 
 
 @handles(ApiKey.SHARE_ACKNOWLEDGE, refusal=refuse, checks=_RIGHTS)
 def acknowledge(context: RequestContext, request: ShareAcknowledgeRequest) -> None:
-    """Raises KafkaError 30, 35, 42, 122, 123."""
+    """Apply the request's acknowledgements and respond when they are stored.
+
+    Raises GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND
+    or INVALID_SHARE_SESSION_EPOCH.
+    """
     group_id, member_id = _member(context, request)
     sessions = context.services.share.partitions.sessions
     session = sessions.advance(group_id, member_id, request.share_session_epoch)
 
     def respond(acknowledged: Acknowledged) -> None:
         answers = {
-            place: share_acknowledge.PartitionData(partition_index=place[1])
-            for place in acknowledged
+            topic_partition: share_acknowledge.PartitionData(partition_index=topic_partition[1])
+            for topic_partition in acknowledged
         }
-        for place, error in acknowledged.items():
+        for topic_partition, error in acknowledged.items():
             if error is not None:
-                answers[place].error_code = int(error.code)
-                answers[place].error_message = error.message
+                answers[topic_partition].error_code = int(error.code)
+                answers[topic_partition].error_message = error.message
         response = ShareAcknowledgeResponse()
         _fill(context, response, share_acknowledge.ShareAcknowledgeTopicResponse, session, answers)
         response.node_endpoints = _leader_hints(context, share_acknowledge, answers, acknowledged)
         context.send_response(response)
 
-    _acknowledge(context, request, session, _named(request), respond)
+    _acknowledge(context, request, session, _acknowledgements_by_partition(request), respond)
 
 
 def _member(context: RequestContext, request: Request) -> tuple[str, str]:
-    """(group id, member id) of a request that may be served."""
+    """Validate and authorize the request, and return its group id and member id."""
     require_feature(context.services.image.features, SHARE_VERSION)
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -128,42 +147,46 @@ def _member(context: RequestContext, request: Request) -> tuple[str, str]:
     return request.group_id, request.member_id
 
 
-def _named(request: Request) -> dict[TopicIdPartition, list[Any]]:
-    """The acknowledgements of each partition, which may be named more than once."""
-    named: dict[TopicIdPartition, list[Any]] = {}
+def _acknowledgements_by_partition(request: Request) -> dict[TopicIdPartition, list[Any]]:
+    """Return the request's acknowledgement batches by partition, merging duplicate partitions."""
+    by_partition: dict[TopicIdPartition, list[Any]] = {}
     for topic in request.topics:
         for partition in topic.partitions:
-            place = topic.topic_id, partition.partition_index
-            named.setdefault(place, []).extend(partition.acknowledgement_batches)
-    return named
+            topic_partition = topic.topic_id, partition.partition_index
+            by_partition.setdefault(topic_partition, []).extend(partition.acknowledgement_batches)
+    return by_partition
 
 
 def _acknowledge(
     context: RequestContext,
     request: Request,
     session: ShareSession,
-    said: dict[TopicIdPartition, list[Any]],
-    then: Callable[[Acknowledged], None],
+    acknowledgements: dict[TopicIdPartition, list[Any]],
+    on_acknowledged: Callable[[Acknowledged], None],
 ) -> None:
-    """Apply acknowledgements, end the session if this is its last request, and go on when every
-    partition has its result."""
+    """Apply acknowledgements and call `on_acknowledged` when every partition has a result.
+
+    The share session is closed if this is its final request.
+    """
     manager, caller = context.services.share.partitions, context.caller
     acknowledged: Acknowledged = {}
     is_applied = False
 
-    def done(place: TopicIdPartition, error: KafkaError | None) -> None:
-        acknowledged[place] = error
-        if is_applied and len(acknowledged) == len(said):
-            then(acknowledged)
+    def done(topic_partition: TopicIdPartition, error: KafkaError | None) -> None:
+        acknowledged[topic_partition] = error
+        if is_applied and len(acknowledged) == len(acknowledgements):
+            on_acknowledged(acknowledged)
 
-    for place, batches in said.items():
-        on_written = partial(done, place)
-        manager.acknowledge(session, place, batches, caller, request.is_renew_ack, on_written)
+    for topic_partition, batches in acknowledgements.items():
+        on_written = partial(done, topic_partition)
+        manager.acknowledge(
+            session, topic_partition, batches, caller, request.is_renew_ack, on_written
+        )
     if request.share_session_epoch == FINAL_EPOCH:
         manager.close_session(session)
     is_applied = True
-    if len(acknowledged) == len(said):
-        then(acknowledged)
+    if len(acknowledged) == len(acknowledgements):
+        on_acknowledged(acknowledged)
 
 
 def _fetch(
@@ -200,23 +223,27 @@ def _respond(
     acknowledged: Acknowledged,
     results: ShareFetchResults | KafkaError,
 ) -> None:
-    """The partitions with records, an error or an acknowledgement's result, and the new ones."""
+    """Send the ShareFetch response.
+
+    It lists the partitions that have records, an error or an acknowledgement result, and those that
+    are new in the session.
+    """
     if isinstance(results, KafkaError):
         context.send_response(refuse(context, request, results))
         return
     answers = {
-        place: share_fetch.PartitionData(partition_index=place[1])
-        for place in (*results, *acknowledged, *session.unanswered)
+        topic_partition: share_fetch.PartitionData(partition_index=topic_partition[1])
+        for topic_partition in (*results, *acknowledged, *session.unanswered)
     }
     session.unanswered.clear()
     errors, size_bytes = {}, 0
-    for place, error in acknowledged.items():
+    for topic_partition, error in acknowledged.items():
         if error is not None:
-            errors[place] = error
-            answers[place].acknowledge_error_code = int(error.code)
-            answers[place].acknowledge_error_message = error.message
-    for place, result in results.items():
-        answer = answers[place]
+            errors[topic_partition] = error
+            answers[topic_partition].acknowledge_error_code = int(error.code)
+            answers[topic_partition].acknowledge_error_message = error.message
+    for topic_partition, result in results.items():
+        answer = answers[topic_partition]
         if isinstance(result, AcquiredRecords):
             size_bytes += result.records.size
             answer.records = result.records
@@ -225,7 +252,7 @@ def _respond(
                 for first, last, n in result.ranges
             ]
         else:
-            errors[place] = result
+            errors[topic_partition] = result
             answer.error_code, answer.error_message = int(result.code), result.message
     if isinstance(context, MeteredContext):
         context.charge_fetched(size_bytes)
@@ -253,14 +280,20 @@ def _fill(
 def _leader_hints(
     context: RequestContext, messages: Any, answers: dict[TopicIdPartition, Any], errors: Any
 ) -> list[Any]:
-    """`messages` is the module of the response; `errors` has the partitions that may have moved."""
+    """Add leader hints for the partitions in `errors` and return the leaders' endpoints.
+
+    `messages` is the module that defines the response's classes.
+    """
     failed = [(RequestedPartition("", *at), answers[at]) for at, error in errors.items() if error]
     return add_leader_hints(context, failed, messages.LeaderIdAndEpoch, messages.NodeEndpoint)
 
 
-class _LateRefusal:
-    """There is no room for a session: the answer takes the request's time, or its client would ask
-    again without a pause."""
+class _DelayedErrorResponse:
+    """An error response that is delayed by the request's maximum wait time.
+
+    It is used when the share session cache is full, so that the client does not retry in a tight
+    loop.
+    """
 
     def __init__(
         self, context: RequestContext, request: ShareFetchRequest, error: KafkaError
@@ -272,7 +305,7 @@ class _LateRefusal:
         context.exchange.when_closed(partial(purgatory.release, self))
 
     def try_complete(self) -> None:
-        """It waits for nothing but time."""
+        """Do nothing, because only the timeout completes this operation."""
 
     def expire(self) -> None:
         self._context.send_response(self._response)

@@ -1,6 +1,6 @@
-"""The share sessions of a broker, and the share partitions that they use (SharePartitionManager).
+"""Manages a broker's share sessions and the share partitions that they use.
 
-It never asks who is a member of a group: whoever may read the group may fetch in its name.
+Group membership is not checked: any client with READ permission on a group may fetch for it.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
 
 class SharePartitionManager:
-    """Owns `sessions`, and the share partitions that are `led` here and in use.
+    """Owns the share `sessions` and, in `led`, the share partitions that are in use on this broker.
 
-    To inspect one: `led[key].state.in_flight.ranges` has every record in flight.
+    For debugging, `led[key].state.in_flight.ranges` lists a partition's in-flight records.
     """
 
     def __init__(self, parts: LeaderParts, image: MetadataImage, max_sessions: int) -> None:
@@ -43,9 +43,10 @@ class SharePartitionManager:
     def open_session(
         self, group_id: str, member_id: str, connection: ClientConnection
     ) -> ShareSession:
-        """A new session; what the member has acquired in the one before stays its own.
+        """Open a share session, replacing the member's previous session if it has one.
 
-        Raises KafkaError 133.
+        The member keeps the records that it has acquired. Raises SHARE_SESSION_LIMIT_REACHED if the
+        session cache is full.
         """
         session = ShareSession(group_id, member_id, connection)
         replaced = self.sessions.add(session)
@@ -58,7 +59,7 @@ class SharePartitionManager:
         return session
 
     def close_session(self, session: ShareSession) -> None:
-        """End it, and release what its member holds in its partitions."""
+        """Close a session and release the records that its member holds in its partitions."""
         if not session.is_closed:
             self.sessions.remove(session)
             self._end(session, release=True)
@@ -73,43 +74,49 @@ class SharePartitionManager:
         del self._by_connection[session.connection][session]
         if session.waiting is not None:
             session.waiting.give_up()
-        for place in list(session.partitions):
-            self.forget(session, place, release=release)
+        for topic_partition in list(session.partitions):
+            self.forget(session, topic_partition, release=release)
 
     def forget(
-        self, session: ShareSession, place: TopicIdPartition, *, release: bool = False
+        self, session: ShareSession, topic_partition: TopicIdPartition, *, release: bool = False
     ) -> None:
-        """Take a partition out of a session."""
-        led = session.remove(place)
+        """Remove a partition from a session."""
+        led = session.remove(topic_partition)
         if led is not None:
             led.unwatch(session, release=release)
 
-    def resolve(self, session: ShareSession, place: TopicIdPartition, caller: Caller) -> None:
-        """Give a partition of a session its share partition, and have that loaded.
+    def resolve(
+        self, session: ShareSession, topic_partition: TopicIdPartition, caller: Caller
+    ) -> None:
+        """Attach the share partition to a session's partition entry and start loading its state.
 
-        Raises KafkaError 3, 6, 29, 56, 100.
+        Raises UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION,
+        NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
         """
-        replica = self._leader(place, caller)
-        key = SharePartitionKey(session.group_id, *place)
+        replica = self._leader(topic_partition, caller)
+        key = SharePartitionKey(session.group_id, *topic_partition)
         led = self.led.get(key) or LedSharePartition(key, replica, self.parts)
-        session.partitions[place] = led
-        led.watch(session, place)
+        session.partitions[topic_partition] = led
+        led.watch(session, topic_partition)
         led.prepare()
 
     def acknowledge(
         self,
         session: ShareSession,
-        place: TopicIdPartition,
+        topic_partition: TopicIdPartition,
         batches: Sequence[AcknowledgementBatch],
         caller: Caller,
         may_renew: bool,
         done: OnWritten,
     ) -> None:
-        """Apply what a member says of one partition; `done` hears when it is stored, or why not."""
+        """Apply a member's acknowledgements for one partition.
+
+        `done` is called with None when they are stored, or with the error.
+        """
         try:
-            self._leader(place, caller)
+            self._leader(topic_partition, caller)
             validate(batches, may_renew=may_renew)
-            led = self.led.get(SharePartitionKey(session.group_id, *place))
+            led = self.led.get(SharePartitionKey(session.group_id, *topic_partition))
             if led is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             if batches:
@@ -119,9 +126,9 @@ class SharePartitionManager:
         except KafkaError as error:
             done(error)
 
-    def _leader(self, place: TopicIdPartition, caller: Caller) -> Partition:
-        topic = self._image.topics_by_id.get(place[0])
+    def _leader(self, topic_partition: TopicIdPartition, caller: Caller) -> Partition:
+        topic = self._image.topics_by_id.get(topic_partition[0])
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
         caller.require(Right.READ_TOPIC, topic.name)
-        return self.parts.replicas.leader(topic.name, place[1])
+        return self.parts.replicas.leader(topic.name, topic_partition[1])

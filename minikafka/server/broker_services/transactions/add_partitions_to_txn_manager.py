@@ -1,9 +1,10 @@
-"""A leader's questions to the coordinators of transactions (KIP-890).
+"""Lets a partition leader verify transactions with their coordinators (KIP-890).
 
-Implements `replication.transaction_verifier`: one AddPartitionsToTxn for all that wait for one
-coordinator's broker, in this process or in another. Clients before Produce 12 have added their
-partitions; for newer ones the leader adds them, and waits a moment for the transaction before,
-whose markers may still be on their way.
+This module implements `replication.transaction_verifier`. It sends all pending verifications for
+one broker in one AddPartitionsToTxn request. Clients that use Produce before v12 add partitions to
+the transaction themselves, so the leader only verifies them. For newer clients the leader adds the
+partitions, and retries briefly while the markers of the previous transaction are still being
+written.
 """
 
 from __future__ import annotations
@@ -46,8 +47,8 @@ _RETRIABLE = frozenset(
 )
 
 
-class _Question:
-    """One transaction's partitions, and who wants to know."""
+class _Verification:
+    """A pending verification of one transaction's partitions, with its callback."""
 
     __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
 
@@ -66,7 +67,7 @@ class _Question:
         self.give_up_at = give_up_at
 
     def answer(self, codes: dict[TopicPartition, int]) -> None:
-        """Tell the partitions that may not be written to; 0 is no error."""
+        """Pass the partitions that have a nonzero error code to the callback."""
         operation = self.operation
         self.on_verified(
             {
@@ -77,12 +78,12 @@ class _Question:
         )
 
     def fail(self, code: ErrorCode) -> None:
-        """The same error for all."""
+        """Report the same error for all partitions."""
         self.answer(dict.fromkeys(self.partitions, int(code)))
 
 
 class AddPartitionsToTxnManager:
-    """Asks; whoever wants to know is told once."""
+    """Sends verifications to transaction coordinators and calls each callback exactly once."""
 
     def __init__(
         self,
@@ -107,102 +108,107 @@ class AddPartitionsToTxnManager:
         operation: TransactionSupportedOperation,
         on_verified: OnVerified,
     ) -> None:
-        """See `replication.transaction_verifier`."""
+        """Add partitions to a transaction, or verify that they are part of it.
+
+        See `replication.transaction_verifier` for the contract.
+        """
         settings = self._settings
         adds = operation is TransactionSupportedOperation.ADD_PARTITION
         if not adds and not self._is_verification_enabled():
             on_verified({})
             return
-        patience_ms = settings.add_partitions_to_txn_retry_backoff_max_ms if adds else 0
-        self._ask(
-            _Question(
+        retry_for_ms = settings.add_partitions_to_txn_retry_backoff_max_ms if adds else 0
+        self._send(
+            _Verification(
                 (transactional_id, producer_id, producer_epoch),
                 frozenset(partitions),
                 operation,
                 on_verified,
-                self._broker.loop.time() + patience_ms / 1000,
+                self._broker.loop.time() + retry_for_ms / 1000,
             )
         )
 
     def _is_verification_enabled(self) -> bool:
-        """By the setting, which may change while the broker runs."""
+        """Return the current value of the dynamic setting that enables verification."""
         key = "transaction.partition.verification.enable"
         return bool(self._settings.value(key, self._broker.image))
 
-    def _ask(self, question: _Question) -> None:
-        broker_id = self._coordinator(question.producer[0])
+    def _send(self, verification: _Verification) -> None:
+        broker_id = self._coordinator(verification.producer[0])
         if broker_id is None:
-            question.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+            verification.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             return
-        self._requests.add(broker_id, question)
+        self._requests.add(broker_id, verification)
 
     def _coordinator(self, transactional_id: str) -> int | None:
-        """The broker that coordinates this id, by the metadata; None while there is none."""
+        """Return the id of the broker that coordinates the transactional id, or None."""
         index = self._coordinators.partition_for(transactional_id)
         if index is None:
             return None
         image = self._broker.image.partition(TRANSACTION_STATE_TOPIC, index)
         return None if image is None or image.leader < 0 else image.leader
 
-    def _take_response(self, broker_id: int, asked: list[_Question], response: Any) -> None:
-        whole = _error_of_all(response)
+    def _take_response(
+        self, broker_id: int, verifications: list[_Verification], response: Any
+    ) -> None:
+        whole = _top_level_error(response)
         if whole is not None:
-            logger.info("broker %d did not verify transactions: %s", broker_id, whole.name)
-            for question in asked:
-                question.fail(whole)
+            logger.info("could not verify transactions with broker %d: %s", broker_id, whole.name)
+            for verification in verifications:
+                verification.fail(whole)
             return
         results = {}
-        if not isinstance(response, UnsupportedApi):  # an old broker: as before KIP-890
+        if not isinstance(response, UnsupportedApi):  # Brokers before KIP-890 cannot verify.
             results = {each.transactional_id: each for each in response.results_by_transaction}
-        for question in asked:
-            result = results.get(_transactional_id(question))
+        for verification in verifications:
+            result = results.get(_transactional_id(verification))
             codes = {
                 (topic.name, partition.partition_index): partition.partition_error_code
                 for topic in ([] if result is None else result.topic_results)
                 for partition in topic.results_by_partition
             }
-            self._take_results(question, codes)
+            self._take_results(verification, codes)
 
-    def _take_results(self, question: _Question, codes: dict[TopicPartition, int]) -> None:
+    def _take_results(self, verification: _Verification, codes: dict[TopicPartition, int]) -> None:
         loop = self._broker.loop
         if (
             ErrorCode.CONCURRENT_TRANSACTIONS in codes.values()
-            and loop.time() < question.give_up_at
+            and loop.time() < verification.give_up_at
         ):
             backoff_s = self._settings.add_partitions_to_txn_retry_backoff_ms / 1000
-            loop.call_later(backoff_s, self._ask, question)
+            loop.call_later(backoff_s, self._send, verification)
         else:
-            question.answer(codes)
+            verification.answer(codes)
 
 
-def _error_of_all(response: Any) -> ErrorCode | None:
+def _top_level_error(response: Any) -> ErrorCode | None:
     if isinstance(response, UnsupportedApi):
         return None
     if isinstance(response, ChannelError):
         return ErrorCode.NETWORK_EXCEPTION
     if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        return ErrorCode.INVALID_TXN_STATE  # that this broker may not ask is not for clients
+        return ErrorCode.INVALID_TXN_STATE  # Hide the broker's own authorization error.
     return error_code(response.error_code) if response.error_code else None
 
 
-def _transactional_id(question: _Question) -> str:
-    return question.producer[0]
+def _transactional_id(verification: _Verification) -> str:
+    return verification.producer[0]
 
 
-def _add_partitions_to_txn(asked: list[_Question]) -> AddPartitionsToTxnRequest:
-    return AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in asked])
+def _add_partitions_to_txn(verifications: list[_Verification]) -> AddPartitionsToTxnRequest:
+    return AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in verifications])
 
 
-def _transaction(question: _Question) -> AddPartitionsToTxnTransaction:
-    transactional_id, producer_id, producer_epoch = question.producer
+def _transaction(verification: _Verification) -> AddPartitionsToTxnTransaction:
+    transactional_id, producer_id, producer_epoch = verification.producer
     topics: dict[str, list[int]] = {}
-    for topic, index in sorted(question.partitions):
+    for topic, index in sorted(verification.partitions):
         topics.setdefault(topic, []).append(index)
     return AddPartitionsToTxnTransaction(
         transactional_id=transactional_id,
         producer_id=producer_id,
         producer_epoch=producer_epoch,
-        verify_only=question.operation is not TransactionSupportedOperation.ADD_PARTITION,
+        verify_only=verification.operation is not TransactionSupportedOperation.ADD_PARTITION,
         topics=[
             AddPartitionsToTxnTopic(name=topic, partitions=indexes)
             for topic, indexes in topics.items()
@@ -211,7 +217,7 @@ def _transaction(question: _Question) -> AddPartitionsToTxnTransaction:
 
 
 def _for_producer(code: ErrorCode, operation: TransactionSupportedOperation) -> KafkaError:
-    """What a client of this kind understands."""
+    """Convert a coordinator's error into one that the producer's Produce version understands."""
     if code is ErrorCode.PRODUCER_FENCED:
         return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
     knows_abortable = operation is not TransactionSupportedOperation.DEFAULT_ERROR
@@ -221,8 +227,8 @@ def _for_producer(code: ErrorCode, operation: TransactionSupportedOperation) -> 
         return KafkaError(ErrorCode.INVALID_TXN_STATE, "Partition was not added to the transaction")
     adds = operation is TransactionSupportedOperation.ADD_PARTITION
     if code in _RETRIABLE and not (adds and code is ErrorCode.CONCURRENT_TRANSACTIONS):
-        # Clients do not expect a coordinator's errors from a leader. After this one they all try
-        # again, and without a metadata request.
+        # Clients do not expect coordinator errors from a partition leader. All clients retry after
+        # NOT_ENOUGH_REPLICAS, and they do so without refreshing their metadata.
         return KafkaError(
             ErrorCode.NOT_ENOUGH_REPLICAS,
             "Unable to verify the partition has been added to the transaction. Underlying "

@@ -1,9 +1,9 @@
-"""The end of a transaction reaches every partition in it (Kafka's TransactionMarkerChannelManager).
+"""Sends commit and abort markers to every partition of a finished transaction.
 
-The coordinator's shard hands out `MarkersToWrite` once the end is committed, and again at each look
-for timeouts until it hears that all are written. They go to the leaders by WriteTxnMarkers, all
-that wait for one broker in one request. A partition without a leader, or whose leader does not take
-its marker, is tried again until it has it; one whose topic is deleted needs none.
+The coordinator shard emits `MarkersToWrite` once the decision to commit or abort is in its log. It
+emits them again at every timeout check until all markers are written. The manager sends one
+WriteTxnMarkers request per broker. It retries partitions that have no leader or whose leader
+rejects the marker, and skips partitions of deleted topics.
 """
 
 from __future__ import annotations
@@ -38,14 +38,14 @@ _FENCING = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_
 
 
 class _PendingMarkers:
-    """The markers of one transaction, and the partitions that still lack theirs."""
+    """The markers of one transaction, and the partitions that have not received them yet."""
 
-    __slots__ = ("coordinator_epoch", "missing", "order")
+    __slots__ = ("coordinator_epoch", "markers_to_write", "missing")
 
-    def __init__(self, order: MarkersToWrite, coordinator_epoch: int) -> None:
-        self.order = order
+    def __init__(self, markers_to_write: MarkersToWrite, coordinator_epoch: int) -> None:
+        self.markers_to_write = markers_to_write
         self.coordinator_epoch = coordinator_epoch
-        self.missing = set(order.partitions)
+        self.missing = set(markers_to_write.partitions)
 
 
 class _LeadersMarkers(NamedTuple):
@@ -56,7 +56,7 @@ class _LeadersMarkers(NamedTuple):
 
 
 class TransactionMarkerChannelManager:
-    """The waiter to whom the shards answer with `MarkersToWrite`."""
+    """Receives `MarkersToWrite` from coordinator shards, as a `Waiter`, and sends the markers."""
 
     def __init__(
         self,
@@ -70,57 +70,60 @@ class TransactionMarkerChannelManager:
             channels, _producer_id, _write_txn_markers, self._take_response
         )
         self._pending: dict[MarkersToWrite, _PendingMarkers] = {}
-        # Brokers that have not answered, each told of once.
+        # The brokers that did not respond. Each is logged once per outage.
         self._unreachable: dict[int, None] = {}
 
     # -- from the shards --------------------------------------------------------------------------
 
-    def answer(self, order: MarkersToWrite) -> None:
-        """The end of a transaction is committed: have its markers written, unless they are being
-        written.
-        """
-        epoch = self._coordinators.coordinator_epoch(order.transactional_id)
-        known = self._pending.get(order)
+    def answer(self, markers_to_write: MarkersToWrite) -> None:
+        """Start writing a transaction's markers, unless they are already being written."""
+        epoch = self._coordinators.coordinator_epoch(markers_to_write.transactional_id)
+        known = self._pending.get(markers_to_write)
         if epoch is None or (known is not None and known.coordinator_epoch == epoch):
             return
-        pending = self._pending[order] = _PendingMarkers(order, epoch)
-        self._send(pending, order.partitions)
+        pending = self._pending[markers_to_write] = _PendingMarkers(markers_to_write, epoch)
+        self._send(pending, markers_to_write.partitions)
 
     def fail(self, error: KafkaError) -> None:
-        """The end is not committed yet; the shard hands the markers out again."""
-        logger.info("the end of a transaction waits for its log: %s", error)
+        """Log that the decision is not committed yet. The shard will emit the markers again."""
+        logger.info(
+            "could not store a transaction's outcome, so its markers are delayed: %s", error
+        )
 
     # -- to the leaders ---------------------------------------------------------------------------
 
     def _is_due(self, pending: _PendingMarkers) -> bool:
-        """Whether this broker still coordinates the transaction; else its successor sends them."""
-        transactional_id = pending.order.transactional_id
+        """Return whether the markers should still be sent by this broker.
+
+        If the coordinator has moved, the markers are dropped and the new coordinator sends them.
+        """
+        transactional_id = pending.markers_to_write.transactional_id
         epoch = self._coordinators.coordinator_epoch(transactional_id)
         if epoch == pending.coordinator_epoch:
-            return self._pending.get(pending.order) is pending
+            return self._pending.get(pending.markers_to_write) is pending
         self._drop(pending)
         return False
 
     def _drop(self, pending: _PendingMarkers) -> None:
-        if self._pending.get(pending.order) is pending:
-            del self._pending[pending.order]
+        if self._pending.get(pending.markers_to_write) is pending:
+            del self._pending[pending.markers_to_write]
 
     def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
-        """Queue the markers of `partitions` with their leaders, and send what can go."""
+        """Queue the markers for `partitions` for their leaders."""
         if not self._is_due(pending):
             return
         by_leader: dict[int, list[TopicPartition]] = {}
-        homeless = []
+        leaderless = []
         for partition in sorted(partitions):
             image = self._broker.image.partition(*partition)
-            if image is None:  # its topic is deleted
+            if image is None:  # The topic was deleted.
                 pending.missing.discard(partition)
             elif image.leader < 0:
-                homeless.append(partition)
+                leaderless.append(partition)
             else:
                 by_leader.setdefault(image.leader, []).append(partition)
-        if homeless:
-            self._retry_later(pending, homeless)
+        if leaderless:
+            self._retry_later(pending, leaderless)
         for broker_id, led in by_leader.items():
             self._requests.add(broker_id, _LeadersMarkers(pending, led))
         if not by_leader:
@@ -133,7 +136,11 @@ class TransactionMarkerChannelManager:
         if isinstance(response, ChannelError):
             if broker_id not in self._unreachable:
                 self._unreachable[broker_id] = None
-                logger.info("markers for broker %d wait until it answers: %s", broker_id, response)
+                logger.info(
+                    "could not send transaction markers to broker %d, retrying: %s",
+                    broker_id,
+                    response,
+                )
             for pending, partitions in sent:
                 self._retry_later(pending, partitions)
             return
@@ -145,7 +152,7 @@ class TransactionMarkerChannelManager:
             for partition in topic.partitions
         }
         for pending, partitions in sent:
-            producer_id = pending.order.producer_id
+            producer_id = pending.markers_to_write.producer_id
             self._take_results(
                 pending, {each: codes.get((producer_id, *each), -1) for each in partitions}
             )
@@ -156,10 +163,10 @@ class TransactionMarkerChannelManager:
             if code in (ErrorCode.NONE, ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT):
                 pending.missing.discard(partition)
             elif code in _FENCING:
-                # Another coordinator has seen to it, or an operator has: it is theirs now.
+                # A newer coordinator or an operator has taken over this transaction.
                 logger.warning(
-                    "%s: the marker for %s-%d is refused: %s",
-                    pending.order.transactional_id,
+                    "transaction %s: the leader of %s-%d rejected the marker: %s",
+                    pending.markers_to_write.transactional_id,
                     *partition,
                     error_code(code).name,
                 )
@@ -176,25 +183,29 @@ class TransactionMarkerChannelManager:
     def _complete_if_written(self, pending: _PendingMarkers) -> None:
         if not pending.missing and self._is_due(pending):
             self._coordinators.write(
-                pending.order.transactional_id,
+                pending.markers_to_write.transactional_id,
                 (waiter := _Completion(self, pending)),
                 lambda shard, decision, now: shard.markers_written(
-                    pending.order, waiter, decision, now
+                    pending.markers_to_write, waiter, decision, now
                 ),
             )
 
     def completed(self, pending: _PendingMarkers) -> None:
-        """The transaction is complete."""
+        """Forget a transaction whose completion is committed to the coordinator's log."""
         self._drop(pending)
 
     def not_completed(self, pending: _PendingMarkers, error: KafkaError) -> None:
-        """Nobody has written down yet that it is."""
-        logger.info("the end of %s waits: %s", pending.order.transactional_id, error)
+        """Schedule a retry after the coordinator failed to record a transaction's completion."""
+        logger.info(
+            "could not mark transaction %s as complete, retrying: %s",
+            pending.markers_to_write.transactional_id,
+            error,
+        )
         self._retry_later(pending, [])
 
 
 class _Completion:
-    """Waits until the transaction is complete in the coordinator's log."""
+    """A `Waiter` for the record that marks a transaction as complete."""
 
     __slots__ = ("_manager", "_pending")
 
@@ -203,16 +214,14 @@ class _Completion:
         self._pending = pending
 
     def answer(self, response: object) -> None:
-        """It is."""
         self._manager.completed(self._pending)
 
     def fail(self, error: KafkaError) -> None:
-        """It may be, or not."""
         self._manager.not_completed(self._pending, error)
 
 
 def _producer_id(markers: _LeadersMarkers) -> int:
-    return markers.pending.order.producer_id
+    return markers.pending.markers_to_write.producer_id
 
 
 def _write_txn_markers(sent: list[_LeadersMarkers]) -> WriteTxnMarkersRequest:
@@ -220,18 +229,18 @@ def _write_txn_markers(sent: list[_LeadersMarkers]) -> WriteTxnMarkersRequest:
 
 
 def _marker(pending: _PendingMarkers, partitions: list[TopicPartition]) -> WritableTxnMarker:
-    order = pending.order
+    markers_to_write = pending.markers_to_write
     topics: dict[str, list[int]] = {}
     for topic, index in partitions:
         topics.setdefault(topic, []).append(index)
     return WritableTxnMarker(
-        producer_id=order.producer_id,
-        producer_epoch=order.producer_epoch,
-        transaction_result=order.is_commit,
+        producer_id=markers_to_write.producer_id,
+        producer_epoch=markers_to_write.producer_epoch,
+        transaction_result=markers_to_write.is_commit,
         topics=[
             WritableTxnMarkerTopic(name=topic, partition_indexes=indexes)
             for topic, indexes in topics.items()
         ],
         coordinator_epoch=pending.coordinator_epoch,
-        transaction_version=order.client_version,
+        transaction_version=markers_to_write.client_version,
     )

@@ -1,6 +1,7 @@
-"""CreateAcls (30) and DeleteAcls (31): ACLs as metadata (KIP-801).
+"""Handles CreateAcls and DeleteAcls, which store ACLs in the metadata log (KIP-801).
 
-Each binding or filter of a request fails alone; the texts are Kafka's.
+Errors are reported separately for each binding or filter of a request. The error messages match
+Kafka's.
 """
 
 from __future__ import annotations
@@ -47,52 +48,53 @@ if TYPE_CHECKING:
 def create_acls(
     state: ControllerState, request: CreateAclsRequest, context: ControllerRequestContext
 ) -> Decision[CreateAclsResponse]:
-    """An ACL that is there already is no error.
+    """Create the requested ACLs. Creating an ACL that already exists is not an error.
 
-    KafkaError 54 without an authorizer, 44 for too many, and -1, as in Kafka, if one has a value
-    that only filters may have.
+    The whole request fails with `SECURITY_DISABLED` if no authorizer is configured, and with
+    `POLICY_VIOLATION` if it contains too many ACLs. As in Kafka, it fails with
+    `UNKNOWN_SERVER_ERROR` if an ACL contains a value that is only valid in filters.
     """
     _require_authorizer(state)
     if any(map(_is_a_filter, request.creations)):
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
     new: dict[tuple[object, ...], AclCreation] = {}
     results = []
-    for asked in request.creations:
-        reason = _invalid_reason(asked)
+    for requested in request.creations:
+        reason = _invalid_reason(requested)
         if reason is not None:
             code = ErrorCode.INVALID_REQUEST
             results.append(AclCreationResult(error_code=code, error_message=reason))
             continue
         results.append(AclCreationResult())
-        pattern = asked.resource_type, asked.resource_pattern_type, asked.resource_name
-        present = state.image.acls.of_pattern(*pattern).get(asked.principal, ())
-        if _entry(asked) not in map(_entry, present):
-            new[*pattern, *_entry(asked)] = asked
+        pattern = requested.resource_type, requested.resource_pattern_type, requested.resource_name
+        present = state.image.acls.of_pattern(*pattern).get(requested.principal, ())
+        if _entry(requested) not in map(_entry, present):
+            new[*pattern, *_entry(requested)] = requested
     if len(new) > RECORDS_PER_REQUEST:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION, "Unable to perform excessively large batch operation."
         )
-    records = [_record(state.new_uuid(), asked) for asked in new.values()]
+    records = [_record(state.new_uuid(), requested) for requested in new.values()]
     return Decision(records, CreateAclsResponse(results=results))
 
 
-def _is_a_filter(asked: AclCreation) -> bool:
+def _is_a_filter(requested: AclCreation) -> bool:
     return (
-        asked.resource_type == ResourceType.ANY
-        or asked.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
-        or asked.operation == AclOperation.ANY
-        or asked.permission_type == PermissionType.ANY
+        requested.resource_type == ResourceType.ANY
+        or requested.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
+        or requested.operation == AclOperation.ANY
+        or requested.permission_type == PermissionType.ANY
     )
 
 
-def _invalid_reason(asked: AclCreation) -> str | None:
-    if asked.resource_type == ResourceType.CLUSTER and asked.resource_name != CLUSTER_NAME:
+def _invalid_reason(requested: AclCreation) -> str | None:
+    if requested.resource_type == ResourceType.CLUSTER and requested.resource_name != CLUSTER_NAME:
         return f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}"
-    if not asked.resource_name:
+    if not requested.resource_name:
         return "Invalid empty resource name"
-    if ":" not in asked.principal:
+    if ":" not in requested.principal:
         return (
-            f"Could not parse principal from `{asked.principal[:1000]}` (no colon is present "
+            f"Could not parse principal from `{requested.principal[:1000]}` (no colon is present "
             "separating the principal type from the principal name)"
         )
     return None
@@ -102,23 +104,26 @@ def _entry(acl: AclCreation | AccessControlEntryRecord) -> tuple[str, str, int, 
     return acl.principal, acl.host, acl.operation, acl.permission_type
 
 
-def _record(acl_id: UUID, asked: AclCreation) -> AccessControlEntryRecord:
+def _record(acl_id: UUID, requested: AclCreation) -> AccessControlEntryRecord:
     return AccessControlEntryRecord(
         id=acl_id,
-        resource_type=asked.resource_type,
-        resource_name=asked.resource_name,
-        pattern_type=asked.resource_pattern_type,
-        principal=asked.principal,
-        host=asked.host,
-        operation=asked.operation,
-        permission_type=asked.permission_type,
+        resource_type=requested.resource_type,
+        resource_name=requested.resource_name,
+        pattern_type=requested.resource_pattern_type,
+        principal=requested.principal,
+        host=requested.host,
+        operation=requested.operation,
+        permission_type=requested.permission_type,
     )
 
 
 def delete_acls(
     state: ControllerState, request: DeleteAclsRequest, context: ControllerRequestContext
 ) -> Decision[DeleteAclsResponse]:
-    """Each filter is told what it has matched. KafkaError 54 without an authorizer."""
+    """Delete the ACLs that match the filters, and list the deleted ACLs for each filter.
+
+    Raises `SECURITY_DISABLED` if no authorizer is configured.
+    """
     _require_authorizer(state)
     removed: dict[UUID, None] = {}
     results = []

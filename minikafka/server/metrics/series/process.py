@@ -1,4 +1,4 @@
-"""Series of the process: its state, CPU, memory, descriptors and connections."""
+"""Metrics for the process: its state, CPU time, memory, file descriptors and connections."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from minikafka import __version__
 from minikafka.runtime.clock import real_time_s
 from minikafka.runtime.process_usage import open_descriptors, process_usage, thread_cpu_s
 from minikafka.server.metrics.exposition import label
-from minikafka.server.metrics.recent import RecentGrowth
+from minikafka.server.metrics.recent import RecentIncrease
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -23,27 +23,43 @@ if TYPE_CHECKING:
 def write_process(
     out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
 ) -> None:
-    """What any thread can tell at any time. `started_s` is since 1970."""
-    out.gauge("minikafka_node_info", "Which node this is.").add(
+    """Write the process metrics. This is safe on any thread. `started_s` is a Unix timestamp."""
+    out.gauge("minikafka_node_info", "Node id and minikafka version.").add(
         1, f'node_id="{settings.node_id}",version="{__version__}"'
     )
     if settings.is_broker:
-        meaning = "1 starting, 2 recovery, 3 running, 6 handing over, 7 shutting down."
-        out.gauge("kafka_server_kafkaserver_brokerstate", meaning).add(phase.broker_state)
+        help_text = (
+            "Broker state: 1 starting, 2 recovery, 3 running, 6 controlled shutdown, 7 shutting "
+            "down."
+        )
+        out.gauge("kafka_server_kafkaserver_brokerstate", help_text).add(phase.broker_state)
     usage = process_usage()
-    out.gauge("process_start_time_seconds", "Since 1970.").add(started_s)
-    out.counter("process_cpu_seconds_total", "User and system time.").add(usage.cpu_s)
-    out.gauge("process_max_fds", "The limit of open descriptors.").add(usage.max_descriptors)
+    out.gauge("process_start_time_seconds", "Start time of the process in Unix seconds.").add(
+        started_s
+    )
+    out.counter("process_cpu_seconds_total", "User and system CPU time in seconds.").add(
+        usage.cpu_s
+    )
+    out.gauge("process_max_fds", "Maximum number of open file descriptors.").add(
+        usage.max_descriptors
+    )
     if usage.resident_bytes is not None:
-        out.gauge("process_resident_memory_bytes", "Resident memory.").add(usage.resident_bytes)
+        out.gauge("process_resident_memory_bytes", "Resident memory in bytes.").add(
+            usage.resident_bytes
+        )
     for kind, count in (("read", usage.read_bytes), ("write", usage.written_bytes)):
         if count is not None:
             name = f"kafka_server_kafkaserver_linux_disk_{kind}_bytes"
-            out.gauge(name, "Since the start, behind the page cache.").add(count)
+            out.gauge(name, "Bytes of disk I/O since startup, excluding page cache hits.").add(
+                count
+            )
 
 
 def write_descriptors(out: Exposition) -> Iterator[None]:
-    """Left out if they cannot be listed, which itself takes one."""
+    """Write the number of open file descriptors.
+
+    The metric is omitted if they cannot be listed, which itself requires a free descriptor.
+    """
     count = 0
     try:
         for _ in open_descriptors():
@@ -51,12 +67,15 @@ def write_descriptors(out: Exposition) -> Iterator[None]:
             yield
     except OSError:
         return
-    out.gauge("process_open_fds", "Open descriptors.").add(count)
+    out.gauge("process_open_fds", "Number of open file descriptors.").add(count)
 
 
 def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
-    """By listener. The event loop is the one network processor."""
-    family = out.gauge("kafka_server_socket_server_metrics_connection_count", "Open connections.")
+    """Write the connection count of each listener. The event loop is reported as processor 0."""
+    family = out.gauge(
+        "kafka_server_socket_server_metrics_connection_count",
+        "Number of open connections to the listener.",
+    )
     for server in servers:
         counts = Counter(dict.fromkeys(server.configured, 0))
         for connection in list(server.connections):
@@ -67,16 +86,16 @@ def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator
 
 
 class LoopLoad:
-    """The share of time in which the event loop needs no CPU. Made and used in its thread."""
+    """Measures the idle fraction of the event loop. Create and use it on the loop's thread."""
 
     def __init__(self) -> None:
-        self._cpu_s = RecentGrowth(thread_cpu_s(), real_time_s())
+        self._cpu_s = RecentIncrease(thread_cpu_s(), real_time_s())
 
     def write(self, out: Exposition) -> None:
-        """Under the names of both of Kafka's thread pools."""
+        """Write the idle fraction under Kafka's names for the network and the handler threads."""
         idle = max(0.0, 1 - self._cpu_s.rate(thread_cpu_s(), real_time_s()))
         for name in (
             "kafka_network_socketserver_networkprocessoravgidle_percent",
             "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
         ):
-            out.gauge(name, "The idle share of the event loop, 0 to 1.").add(idle)
+            out.gauge(name, "Fraction of time that the event loop is idle, from 0 to 1.").add(idle)

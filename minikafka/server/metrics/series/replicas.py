@@ -1,4 +1,4 @@
-"""Series of this broker's replicas, and of the directories that hold them."""
+"""Metrics for this broker's replicas and log directories."""
 
 from __future__ import annotations
 
@@ -18,17 +18,19 @@ if TYPE_CHECKING:
 
 
 def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
-    """The log of each replica, which fills this broker's disk; all else only where it leads."""
-    size = out.gauge("kafka_log_log_size", "Bytes in the segments of this replica.")
-    start = out.gauge("kafka_log_log_logstartoffset", "Of this replica.")
-    end = out.gauge("kafka_log_log_logendoffset", "Of this replica.")
-    oldest = out.gauge("kafka_topic_partition_oldest_offset", "The log start offset.")
-    current = out.gauge("kafka_topic_partition_current_offset", "The high watermark.")
-    replicas = out.gauge("kafka_cluster_partition_replicascount", "How many are assigned.")
+    """Write log metrics for every local replica, and ISR metrics for the partitions led here."""
+    size = out.gauge("kafka_log_log_size", "Size of this replica's log in bytes.")
+    start = out.gauge("kafka_log_log_logstartoffset", "Log start offset of this replica.")
+    end = out.gauge("kafka_log_log_logendoffset", "Log end offset of this replica.")
+    oldest = out.gauge("kafka_topic_partition_oldest_offset", "Log start offset of the partition.")
+    current = out.gauge("kafka_topic_partition_current_offset", "High watermark of the partition.")
+    replicas = out.gauge(
+        "kafka_cluster_partition_replicascount", "Number of replicas assigned to the partition."
+    )
     states = [
-        (name, out.gauge(f"kafka_cluster_partition_{name}", meaning))
-        for name, meaning in (
-            ("underreplicated", "1 if the ISR lacks a replica."),
+        (name, out.gauge(f"kafka_cluster_partition_{name}", help_text))
+        for name, help_text in (
+            ("underreplicated", "1 if the partition is under-replicated."),
             ("underminisr", "1 if the ISR is below min.insync.replicas."),
             ("atminisr", "1 if the ISR is at min.insync.replicas."),
         )
@@ -52,7 +54,7 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
         oldest.add(log.log_start_offset, labels)
         current.add(partition.high_watermark, labels)
         in_sync, minimum = len(partition.isr), partition.effective_min_isr
-        # As in Kafka, replicas that a reassignment adds are not missed while they catch up.
+        # As in Kafka, replicas that a reassignment is adding do not count as missing from the ISR.
         image = services.image.partition(partition.topic, partition.index)
         wanted = len(partition.replicas) - len(image.adding_replicas if image else ())
         replicas.add(wanted, labels)
@@ -64,26 +66,43 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
 
 
 def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str]) -> None:
-    for name, meaning, value in (
-        ("partitioncount", "Replicas on this broker.", counts["replicas"]),
-        ("leadercount", "Partitions that it leads.", counts["leaders"]),
-        ("underreplicatedpartitions", "Of those that it leads.", counts["underreplicated"]),
-        ("underminisrpartitioncount", "Of those that it leads.", counts["underminisr"]),
-        ("atminisrpartitioncount", "Of those that it leads.", counts["atminisr"]),
+    for name, help_text, value in (
+        ("partitioncount", "Number of replicas on this broker.", counts["replicas"]),
+        ("leadercount", "Number of partitions that this broker leads.", counts["leaders"]),
+        (
+            "underreplicatedpartitions",
+            "Number of under-replicated partitions that this broker leads.",
+            counts["underreplicated"],
+        ),
+        (
+            "underminisrpartitioncount",
+            "Number of partitions led by this broker that are below min.insync.replicas.",
+            counts["underminisr"],
+        ),
+        (
+            "atminisrpartitioncount",
+            "Number of partitions led by this broker that are at min.insync.replicas.",
+            counts["atminisr"],
+        ),
     ):
-        out.gauge(f"kafka_server_replicamanager_{name}", meaning).add(value)
+        out.gauge(f"kafka_server_replicamanager_{name}", help_text).add(value)
     online = services.replicas.log_manager.online_directories
-    out.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Of log.dirs.").add(
-        len(services.settings.log_dirs) - len(online)
-    )
+    out.gauge(
+        "kafka_log_logmanager_offlinelogdirectorycount", "Number of offline log directories."
+    ).add(len(services.settings.log_dirs) - len(online))
 
 
 def write_directories(out: Exposition, settings: BrokerSettings, disk: Disk) -> None:
-    """The file systems of the log directories and of the metadata log."""
-    free = out.gauge("minikafka_log_directory_free_bytes", "What the node may still write there.")
-    size = out.gauge("minikafka_log_directory_size_bytes", "Of the file system that it is on.")
+    """Write the free and total disk space of each log directory and of the metadata directory."""
+    free = out.gauge(
+        "minikafka_log_directory_free_bytes",
+        "Free disk space in bytes that is available to the log directory.",
+    )
+    size = out.gauge(
+        "minikafka_log_directory_size_bytes", "Size in bytes of the log directory's file system."
+    )
     paths = [*(settings.log_dirs if settings.is_broker else ())]
     for path in dict.fromkeys([*paths, settings.metadata_log_dir or settings.log_dirs[0]]):
-        with suppress(OSError):  # it is not made yet, or counts as offline
+        with suppress(OSError):  # The directory does not exist yet, or is offline.
             free.add(disk.free_space(path), label("directory", path))
             size.add(disk.total_space(path), label("directory", path))

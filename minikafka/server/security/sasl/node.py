@@ -1,4 +1,4 @@
-"""The SASL of one node: of its listeners, and of its connections to other nodes."""
+"""Manages SASL for a node's listeners and for its connections to other nodes."""
 
 from __future__ import annotations
 
@@ -14,8 +14,12 @@ from minikafka.server.security.sasl.configuration import (
     MechanismConfig,
     require_supported,
 )
-from minikafka.server.security.sasl.listener import SaslListener, offer, takes_unsigned_tokens
-from minikafka.server.security.sasl.node_login import NewExchange, NodeLogin, own_exchanges
+from minikafka.server.security.sasl.listener import SaslListener, accepts_unsigned_tokens, offer
+from minikafka.server.security.sasl.node_login import (
+    NewExchange,
+    NodeLogin,
+    client_exchange_factory,
+)
 from minikafka.server.security.sasl.scram import ScramCredentials
 
 if TYPE_CHECKING:
@@ -34,9 +38,9 @@ _TO_CONTROLLERS: Final = "sasl.mechanism.controller.protocol"
 
 
 class NodeSasl:
-    """Owns the JAAS file, the credentials of SCRAM, and the tasks that ask OAuth providers.
+    """Owns the JAAS file, the SCRAM credentials and the tasks that contact OAuth providers.
 
-    Every method that takes settings raises SecurityConfigError if they cannot be followed.
+    Every method that takes settings raises `SecurityConfigError` if they are unusable.
     """
 
     def __init__(self, settings: BrokerSettings, wall_clock: WallClock, scope: Scope) -> None:
@@ -49,7 +53,6 @@ class NodeSasl:
         self._provider_keys: dict[str, ProviderKeys] = {}
 
     def of_listener(self, settings: BrokerSettings, name: str) -> SaslListener:
-        """The logins that this listener takes."""
         listener = self._listeners[name] = SaslListener(
             self._offered(settings, name),
             max_receive_bytes=settings.of_listener(name, "sasl.server.max.receive.size"),
@@ -60,29 +63,32 @@ class NodeSasl:
         return listener
 
     def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
-        """How this node logs in at that listener of other nodes."""
+        """Create the login with which this node authenticates to listener `name` on other nodes."""
         login = self._logins[name] = NodeLogin(*self._own_login(settings, name), self._scope)
         is_quorum = settings.is_controller and name in settings.controller_listener_names
         if is_quorum and login.mechanism in SCRAM_BY_NAME:
             logger.warning(
-                "%s=%s: several controllers cannot form a quorum by SCRAM, whose passwords are in "
-                "the metadata that they have yet to agree on",
+                "%s=%s: several controllers cannot form a quorum with SCRAM, because its "
+                "credentials are in the metadata log, which needs a quorum first",
                 _TO_CONTROLLERS,
                 login.mechanism,
             )
         return login
 
     async def keys_loaded(self) -> None:
-        """Wait for the keys of OAuth providers. SecurityConfigError if one does not give them."""
+        """Wait for the keys of all OAuth providers.
+
+        Raises `SecurityConfigError` if a fetch fails.
+        """
         for keys in list(self._provider_keys.values()):
             await keys.loaded()
 
     def validate(self, settings: BrokerSettings) -> None:
-        """Try out settings that are to take effect."""
+        """Check that new settings are usable, without applying them."""
         self._changes(settings)
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Other mechanisms and JAAS entries from the next login on; all of them, or none."""
+        """Atomically switch to new mechanisms and JAAS entries for future authentications."""
         offered, logins = self._changes(settings)
         for name in offered.keys() & self._listeners.keys():
             if "OAUTHBEARER" not in self._listeners[name].mechanisms:
@@ -92,8 +98,12 @@ class NodeSasl:
             self._logins[name].mechanism, self._logins[name].new_exchange = mechanism, new_exchange
 
     def _warn_of_unsigned_tokens(self, settings: BrokerSettings, name: str) -> None:
-        if any(map(takes_unsigned_tokens, self._configs(settings, name))):
-            logger.warning("the listener %s takes unsigned tokens: anybody can be anybody", name)
+        if any(map(accepts_unsigned_tokens, self._configs(settings, name))):
+            logger.warning(
+                "the listener %s accepts unsigned tokens, so any client can authenticate as any "
+                "user",
+                name,
+            )
 
     def _changes(
         self, settings: BrokerSettings
@@ -105,7 +115,7 @@ class NodeSasl:
     def _configs(self, settings: BrokerSettings, name: str) -> list[MechanismConfig]:
         enabled = settings.of_listener(name, _ENABLED)
         if not enabled:
-            raise SecurityConfigError(f"{_ENABLED} for the listener {name} names no mechanism")
+            raise SecurityConfigError(f"{_ENABLED} for the listener {name} is empty")
         for mechanism in enabled:
             require_supported(_ENABLED, name, mechanism)
         return [MechanismConfig(settings, name, each, self._jaas_file) for each in enabled]
@@ -126,14 +136,16 @@ class NodeSasl:
                 "communication"
             )
         config = MechanismConfig(settings, name, mechanism, self._jaas_file)
-        return mechanism, own_exchanges(config, self._wall_clock, self._scope)
+        return mechanism, client_exchange_factory(config, self._wall_clock, self._scope)
 
     def _jwt_validator(self, config: MechanismConfig) -> Validator:
         try:
             from minikafka.server.security.sasl.jwks import ProviderKeys
         except ImportError:
-            raise config.error(f"checking signed tokens needs {install_hint('security')}") from None
-        # The settings of the keys are none of those that change while a node runs.
+            raise config.error(
+                f"validating signed tokens requires {install_hint('security')}"
+            ) from None
+        # The JWKS settings cannot change at run time, so the keys can be cached per listener.
         keys = self._provider_keys.get(config.listener)
         if keys is None:
             keys = self._provider_keys[config.listener] = ProviderKeys(config)

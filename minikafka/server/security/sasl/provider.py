@@ -1,4 +1,4 @@
-"""An address at an OAuth provider, or a file in its place: for public keys, or for tokens."""
+"""Reads public keys or tokens from an OAuth provider's URL or from a local file."""
 
 from __future__ import annotations
 
@@ -21,15 +21,22 @@ if TYPE_CHECKING:
 
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
-_MAY_PASS: Final = (408, 429)
-"""Statuses below 500 that another attempt may not get."""
+_RETRIABLE_STATUSES: Final = (408, 429)
+"""The HTTP statuses below 500 that are worth retrying."""
 
 
 class Endpoint:
-    """`path` is None unless it is a file; `shown` is the URL without what may be secret in it."""
+    """An HTTP or file URL of an OAuth provider.
+
+    `path` is set only for file URLs. `display_url` is the URL without credentials and query, for
+    use in messages.
+    """
 
     def __init__(self, config: MechanismConfig, key: str) -> None:
-        """SecurityConfigError: `key` has no URL, or a store cannot be read."""
+        """Parse the URL in setting `key`.
+
+        Raises `SecurityConfigError` if the URL is invalid or a TLS store cannot be read.
+        """
         self._url: str = config.value(key) or ""
         try:
             parts = urlsplit(self._url)
@@ -39,43 +46,50 @@ class Endpoint:
             raise config.error(f"{key} must be set to a URL with http:, https: or file:")
         self.path = Path(unquote(parts.path)) if parts.scheme == "file" else None
         self._tls = _tls_context(config) if parts.scheme == "https" else None
-        self.shown = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
+        self.display_url = parts._replace(netloc=parts.netloc.rpartition("@")[2], query="").geturl()
 
-    async def ask(
+    async def fetch(
         self,
         headers: Mapping[str, str],
         body: bytes | None = None,
         *,
         backoff_s: float = 0,
-        patience_s: float = 0,
+        retry_for_s: float = 0,
     ) -> bytes:
-        """The file's content, or the body of the answer. Raises OSError.
+        """Return the content of the file or of the HTTP response. Raises `OSError` on failure.
 
-        For `patience_s` it is asked again after pauses that double, from `backoff_s`.
+        Failed requests are retried for `retry_for_s`, with an exponential backoff that starts at
+        `backoff_s`.
         """
         if self.path is not None:
             return self.path.read_bytes()
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + patience_s
+        deadline = loop.time() + retry_for_s
         request = HttpRequest(self._url, {"Accept": "application/json", **headers}, body, self._tls)
         while True:
             try:
                 status, content = await send(request)
             except OSError as error:
-                failure, may_pass = error, True
+                failure, is_retriable = error, True
             else:
                 if status == 200:
                     return content
-                failure, may_pass = OSError(f"HTTP {status}"), status >= 500 or status in _MAY_PASS
+                failure, is_retriable = (
+                    OSError(f"HTTP {status}"),
+                    status >= 500 or status in _RETRIABLE_STATUSES,
+                )
             pause_s = min(backoff_s, deadline - loop.time())
-            if pause_s <= 0 or not may_pass:
+            if pause_s <= 0 or not is_retriable:
                 raise failure
             await asyncio.sleep(pause_s)
             backoff_s *= 2
 
 
 def _tls_context(config: MechanismConfig) -> SSLContext:
-    """By the `ssl.…` options of the JAAS entry, as in Kafka, and not by the listener's settings."""
+    """Build the TLS context for the provider from the `ssl.…` options in the JAAS entry.
+
+    As in Kafka, the listener's TLS settings are not used.
+    """
 
     def value(key: str) -> Any:
         declared, text = BrokerSettings.declarations[key], config.options.get(key)

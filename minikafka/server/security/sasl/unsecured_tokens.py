@@ -1,7 +1,7 @@
-"""Tokens without a signature (RFC 7515, appendix A.5): Kafka's default for OAUTHBEARER.
+"""Creates and validates unsigned JWTs (RFC 7515, appendix A.5), Kafka's OAUTHBEARER default.
 
-Anybody can make one with any name, so they are for development alone. The options are those of the
-JAAS entry: `unsecuredLogin…` for making tokens, `unsecuredValidator…` for taking them (KIP-255).
+Anyone can create such a token with any name, so use them only for development. The JAAS options
+`unsecuredLogin…` control token creation, and `unsecuredValidator…` control validation (KIP-255).
 """
 
 from __future__ import annotations
@@ -10,7 +10,11 @@ import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING, Any
 
-from minikafka.server.security.sasl.oauthbearer import InvalidToken, bearer_of, time_claim_ms
+from minikafka.server.security.sasl.oauthbearer import (
+    InvalidToken,
+    authenticate_claims,
+    time_claim_ms,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -19,10 +23,10 @@ if TYPE_CHECKING:
 
 
 class UnsecuredValidator:
-    """Believes what a token says (Kafka: OAuthBearerUnsecuredValidatorCallbackHandler)."""
+    """Accepts unsigned tokens (Kafka's OAuthBearerUnsecuredValidatorCallbackHandler)."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """ValueError: an option that should be a number is none."""
+        """Read the JAAS options. Raises `ValueError` if a numeric option is not a number."""
         own = _with_prefix(options, "unsecuredValidator")
         self._name_claim = own.get("PrincipalClaimName", "").strip() or "sub"
         self._scope_claim = own.get("ScopeClaimName", "").strip() or "scope"
@@ -30,25 +34,29 @@ class UnsecuredValidator:
         self._skew_ms = int(own.get("AllowableClockSkewMs", "").strip() or 0)
 
     def __call__(self, token: str, wall_ms: int) -> Authenticated:
-        """As `Validator`."""
+        """Check an unsigned token's claims, and return its principal or raise `InvalidToken`."""
         header, claims, signature = read_token(token)
         if header.get("alg") != "none" or signature:
-            raise InvalidToken("it is signed, and this listener has no validator for that")
-        found = bearer_of(claims, self._name_claim, wall_ms, self._skew_ms)
+            raise InvalidToken(
+                "the token is signed, but this listener has no validator for signed tokens"
+            )
+        found = authenticate_claims(claims, self._name_claim, wall_ms, self._skew_ms)
         if (time_claim_ms(claims, "iat") or 0) > wall_ms + self._skew_ms:
-            raise InvalidToken("it was issued in the future")
+            raise InvalidToken("the token was issued in the future")
         claimed = claims.get(self._scope_claim)
         scope = claimed if isinstance(claimed, list) else [claimed]
         if any(required not in scope for required in self._required_scope):
-            raise InvalidToken("it lacks a scope", f"[{', '.join(self._required_scope)}]")
+            raise InvalidToken(
+                "the token lacks a required scope", f"[{', '.join(self._required_scope)}]"
+            )
         return found
 
 
 class UnsecuredLogin:
-    """Makes tokens (Kafka: OAuthBearerUnsecuredLoginCallbackHandler)."""
+    """Creates unsigned tokens (Kafka's OAuthBearerUnsecuredLoginCallbackHandler)."""
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        """ValueError: an option that should be a number is none."""
+        """Read the JAAS options. Raises `ValueError` if a numeric option is not a number."""
         own = _with_prefix(options, "unsecuredLogin")
         numbers, lists = _with_prefix(own, "NumberClaim_"), _with_prefix(own, "ListClaim_")
         self._lifetime_s = int(own.get("LifetimeSeconds", 3600))
@@ -60,21 +68,23 @@ class UnsecuredLogin:
         }
 
     def token(self, wall_ms: int) -> str:
-        """One that begins in this second."""
         times = {"iat": wall_ms // 1000, "exp": wall_ms / 1000 + self._lifetime_s}
         parts = (json.dumps(part).encode() for part in ({"alg": "none"}, self._claims | times))
         return "".join(urlsafe_b64encode(part).decode().rstrip("=") + "." for part in parts)
 
 
 def read_token(token: str) -> tuple[dict[str, Any], dict[str, Any], str]:
-    """Header, claims and signature of a JWT, none of them verified. Raises InvalidToken."""
+    """Return a JWT's header, claims and signature without verifying them.
+
+    Raises `InvalidToken` if the token is malformed.
+    """
     try:
         *encoded, signature = token.split(".", 2)
         header, claims = (json.loads(urlsafe_b64decode(part + "==")) for part in encoded)
     except (ValueError, RecursionError):
-        raise InvalidToken("it is no JWT") from None
+        raise InvalidToken("the token is not a JWT") from None
     if not (isinstance(header, dict) and isinstance(claims, dict)):
-        raise InvalidToken("it is no JWT")
+        raise InvalidToken("the token is not a JWT")
     return header, claims, signature
 
 

@@ -1,8 +1,8 @@
-"""`simple`, the assignor of share groups (KIP-932): every member reads, every partition is read.
+"""The `simple` assignor of share groups (KIP-932), which can give a partition several readers.
 
-Where all members subscribe to the same topics, each partition has as few readers as will give every
-member one, nobody has two partitions more than another, and members keep what they can. Where they
-do not, the same holds for each topic among its subscribers.
+If all members subscribe to the same topics, each partition gets the fewest readers that leave no
+member idle. The members' partition counts differ by at most one, and members keep their previous
+partitions where possible. If subscriptions differ, the same rules apply to each topic separately.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ Partition: TypeAlias = tuple[UUID, int]
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int]]) -> Assignment:
-    """Spread the partitions that `topics` lists."""
+    """Distribute the partitions listed in `topics` among the subscribers."""
     members = sorted(subscribers, key=lambda member: member.member_id)
     wanted = {each.member_id: frozenset(topics.keys() & set(each.topic_ids)) for each in members}
     readers = [member for member in members if wanted[member.member_id]]
     topic_ids = sorted(frozenset().union(*wanted.values()))
-    are_alike = len({wanted[member.member_id] for member in readers}) == 1
+    is_homogeneous = len({wanted[member.member_id] for member in readers}) == 1
     owned: dict[str, list[Partition]] = {member.member_id: [] for member in members}
-    for pooled in [topic_ids] if are_alike else [[topic_id] for topic_id in topic_ids]:
+    for pooled in [topic_ids] if is_homogeneous else [[topic_id] for topic_id in topic_ids]:
         sharing = [member for member in readers if pooled[0] in wanted[member.member_id]]
         sharing.sort(key=lambda member: len(owned[member.member_id]))
         partitions = [(topic_id, index) for topic_id in pooled for index in topics[topic_id]]
@@ -44,7 +44,7 @@ def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int
 def _spread(
     members: Sequence[Subscriber], topic_ids: Sequence[UUID], partitions: Sequence[Partition]
 ) -> dict[Partition, list[str]]:
-    """The readers of each partition."""
+    """Choose the members that read each partition, and return their ids by partition."""
     if not partitions:
         return {}
     reader_count = -(-len(members) // len(partitions))

@@ -1,4 +1,4 @@
-"""Refuses StreamsGroupHeartbeats that are invalid, or ask for what Kafka 4.3 does not have."""
+"""Rejects StreamsGroupHeartbeat requests that are invalid or use features that Kafka 4.3 lacks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _LEAVE_STATIC_EPOCH = -2
 
 
 def check_request(request: StreamsGroupHeartbeatRequest) -> None:
-    """Raises KafkaError 42, 130."""
+    """Raise INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY if the heartbeat is invalid."""
     require(request.instance_id is None, "Static membership is not yet supported.")
     require(request.task_offsets is None, "TaskOffsets are not supported yet.")
     require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")
@@ -42,8 +42,8 @@ def check_request(request: StreamsGroupHeartbeatRequest) -> None:
         "WarmupTasks": request.warmup_tasks,
     }
     if epoch != JOIN_EPOCH:
-        are_alike = len({tasks is None for tasks in lists.values()}) == 1
-        require(are_alike, "If one task-type is non-null, all must be non-null.")
+        is_consistent = len({tasks is None for tasks in lists.values()}) == 1
+        require(is_consistent, "If one task-type is non-null, all must be non-null.")
         require(request.topology is None, "Topology can only be provided when (re-)joining.")
         return
     has_timeout = request.rebalance_timeout_ms != -1
@@ -71,7 +71,7 @@ def _check_topology(topology: Topology | None) -> None:
 
 
 def check_tasks(owned: Target, task_counts: Mapping[str, int]) -> None:
-    """Raises KafkaError 42 for tasks that the topology does not have."""
+    """Raise INVALID_REQUEST if the member reports a task that is not in the topology."""
     for (_, subtopology_id), indexes in owned.items():
         count = task_counts.get(subtopology_id, 0)
         require(count > 0, f"Subtopology {subtopology_id} does not exist in the topology.")
