@@ -1,11 +1,12 @@
-"""The client SDK: a producer, a consumer and an admin client for asyncio, typed, pure Python.
+"""The minikafka client SDK: typed Kafka clients for asyncio, written in pure Python.
 
     async with Producer("localhost:9092") as producer:
         await producer.send("greetings", b"hello")
 
-It works with minikafka and with Apache Kafka. See docs/client.md.
+The clients work with minikafka and with Apache Kafka. See docs/client.md.
 
-PYTEST_DONT_REWRITE: else pytest warns if this was imported before it found our plugin.
+The marker PYTEST_DONT_REWRITE stops pytest from warning when this package is imported before pytest
+has loaded the minikafka plugin.
 """
 
 from importlib import import_module
@@ -68,7 +69,9 @@ _LAZY_NAMES: Final = {
     "service": ("Handler Health Retry Service ShareService run"),
     "share": ("ShareConsumer ShareRecord"),
 }
-"""By module. They are imported at first use, so that a program loads only the clients it needs."""
+"""The public names of each module. A module is imported when one of its names is first used, so a
+program loads only the clients that it needs.
+"""
 
 if TYPE_CHECKING:
     from minikafka_client.admin import (

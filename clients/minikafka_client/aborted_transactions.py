@@ -1,4 +1,4 @@
-"""Which batches of a fetch belong to aborted transactions."""
+"""Finds the batches in a Fetch response that belong to aborted transactions."""
 
 from collections.abc import Iterable
 
@@ -9,7 +9,7 @@ from minikafka.records.record import decode_records
 
 
 class AbortedTransactions:
-    """Follows the aborted transactions of a response through its batches (KIP-98)."""
+    """Tracks which aborted transactions are open while a response is read (KIP-98)."""
 
     def __init__(self, listed: Iterable[AbortedTransaction]) -> None:
         self._ahead = sorted(
@@ -18,7 +18,10 @@ class AbortedTransactions:
         self._open: set[int] = set()
 
     def covers(self, header: BatchHeader, batch: memoryview) -> bool:
-        """Whether the batch belongs to an aborted transaction. Must see every batch, in order."""
+        """Return whether the batch belongs to an aborted transaction.
+
+        Call this method for every batch of the response, in offset order.
+        """
         while self._ahead and self._ahead[-1][0] <= header.last_offset:
             self._open.add(self._ahead.pop()[1])
         if not header.is_transactional or header.producer_id not in self._open:

@@ -1,9 +1,9 @@
-"""How a group's leader shares partitions among the members: Kafka's four assignors, as functions.
+"""Kafka's four partition assignors, which the leader of a classic group runs in a rebalance.
 
-Each takes the members' subscriptions and the partition counts, and returns the partitions of every
-member. `sticky` and `cooperative-sticky` give nearly equal shares and leave with a member what it
-owns as far as that allows; the cooperative one takes a partition away in one rebalance and gives it
-to another member only in the next (KIP-429), so that nobody has to stop.
+Each assignor is a function that takes the members' subscriptions and the partition counts, and
+returns the partitions of every member. `sticky` and `cooperative-sticky` balance the partitions
+while moving as few as possible. `cooperative-sticky` revokes a partition in one rebalance and
+assigns it to its new owner in the next (KIP-429), so members keep consuming their other partitions.
 """
 
 from __future__ import annotations
@@ -17,7 +17,16 @@ from minikafka_client.fetched import TopicPartition
 
 
 class Subscription(NamedTuple):
-    """What a member has told when it joined. `generation` is that in which it got what it owns."""
+    """The information that a member sends when it joins a classic group.
+
+    Attributes:
+        topics: The topics that the member subscribes to.
+        owned: The partitions that the member was assigned last.
+        generation: The generation in which `owned` was assigned, or -1.
+        instance_id: The `group_instance_id` of a static member, otherwise None.
+        rack: The member's `client_rack`, or None.
+        user_data: The result of the member's `Assignor.user_data`, or None.
+    """
 
     topics: Sequence[str]
     owned: Sequence[TopicPartition] = ()
@@ -34,20 +43,42 @@ Assignment = dict[str, list[TopicPartition]]
 
 @dataclass(frozen=True)
 class Assignor:
-    """An assignment strategy for classic groups. All members must offer it by the same name."""
+    """A custom partition assignment strategy for classic groups.
+
+    Pass it to a `Consumer` in `assignors`.
+
+    Attributes:
+        name: The name of the strategy. All members of the group must offer the same name.
+        assign: A function that takes the subscriptions by member id and the partition counts by
+            topic, and returns the partitions by member id.
+        cooperative: Whether members keep consuming during a rebalance. `assign` still returns the
+            final assignment, and the client withholds the partitions that are moving. `assign` must
+            return the same assignment again once those partitions have been revoked.
+        user_data: A function that is called whenever the member joins. The group's leader finds the
+            result in the member's `Subscription`.
+    """
 
     name: str
     assign: Callable[[Members, Counts], Assignment]
-    """From subscriptions by member id and partition counts by topic to partitions by member id."""
     cooperative: bool = False
-    """Whether members keep consuming during a rebalance. `assign` returns the final assignment
-    all the same; it must return it again once the moving partitions are no longer owned."""
     user_data: Callable[[], bytes] | None = None
-    """Called whenever the member joins; the leader finds the result in its `Subscription`."""
 
 
 def run_assignor(assignor: Assignor, members: Members, counts: Counts) -> Assignment:
-    """The assignment of one rebalance. Raises ConfigError if the assignor's result is invalid."""
+    """Run an assignor for one rebalance and validate its result.
+
+    Args:
+        assignor: The strategy to run.
+        members: The subscriptions by member id.
+        counts: The number of partitions by topic.
+
+    Returns:
+        The partitions by member id. For a cooperative assignor, partitions that another member
+        still owns are omitted.
+
+    Raises:
+        ConfigError: The assignor returned an unknown member or partition.
+    """
     result = assignor.assign(members, dict(counts))
     if strangers := sorted(result.keys() - members.keys()):
         raise ConfigError(f"assignor {assignor.name} assigns to {strangers}, which are no members")
@@ -62,7 +93,17 @@ def run_assignor(assignor: Assignor, members: Members, counts: Counts) -> Assign
 
 
 def assign_range(members: Members, counts: Counts) -> Assignment:
-    """Of each topic, consecutive partitions to each member; the first get one more."""
+    """Give each member a range of consecutive partitions of each topic.
+
+    If a topic's partitions do not divide evenly, the first members get one more.
+
+    Args:
+        members: The subscriptions by member id.
+        counts: The number of partitions by topic.
+
+    Returns:
+        The partitions by member id.
+    """
     found: Assignment = {member: [] for member in members}
     for topic in sorted(counts):
         takers = [each for each in _in_order(members) if topic in members[each].topics]
@@ -78,7 +119,15 @@ def assign_range(members: Members, counts: Counts) -> Assignment:
 
 
 def assign_round_robin(members: Members, counts: Counts) -> Assignment:
-    """All partitions one by one to the members in turn."""
+    """Assign the partitions of all topics to their subscribers in round-robin order.
+
+    Args:
+        members: The subscriptions by member id.
+        counts: The number of partitions by topic.
+
+    Returns:
+        The partitions by member id.
+    """
     found: Assignment = {member: [] for member in members}
     order = _in_order(members)
     at = 0
@@ -93,11 +142,19 @@ def assign_round_robin(members: Members, counts: Counts) -> Assignment:
 
 
 def assign_sticky(members: Members, counts: Counts) -> Assignment:
-    """Nearly equal shares; members keep what they own as far as that allows."""
+    """Balance the partitions among the members while moving as few as possible.
+
+    Args:
+        members: The subscriptions by member id.
+        counts: The number of partitions by topic.
+
+    Returns:
+        The partitions by member id.
+    """
     places = _places(counts)
     found: Assignment = {member: [] for member in members}
     taken: dict[TopicPartition, str] = {}
-    # A member of an earlier generation may claim what was given to another one since.
+    # Newer generations go first, because a stale member may claim a partition that has moved.
     for member in sorted(_in_order(members), key=lambda each: -members[each].generation):
         subscription = members[member]
         for place in subscription.owned:
@@ -115,7 +172,15 @@ def assign_sticky(members: Members, counts: Counts) -> Assignment:
 
 
 def assign_cooperative(members: Members, counts: Counts) -> Assignment:
-    """As `assign_sticky`, but what another member still owns is given to nobody yet."""
+    """Assign like `assign_sticky`, but omit the partitions that another member still owns.
+
+    Args:
+        members: The subscriptions by member id.
+        counts: The number of partitions by topic.
+
+    Returns:
+        The partitions by member id. The omitted partitions are assigned in the next rebalance.
+    """
     return _withhold_moving(members, assign_sticky(members, counts))
 
 
@@ -134,7 +199,7 @@ def _withhold_moving(members: Members, found: Assignment) -> Assignment:
 
 
 def _balance(members: Members, found: Assignment) -> None:
-    """Move single partitions from who has two more to who has fewer, while that is possible."""
+    """Move partitions one at a time to members that have at least two fewer than their owner."""
     moved = True
     while moved:
         moved = False
@@ -152,7 +217,7 @@ def _balance(members: Members, found: Assignment) -> None:
 
 
 def _in_order(members: Members) -> list[str]:
-    """Members by instance id (static ones keep their place across restarts), then by id."""
+    """Sort member ids by instance id first, so static members keep their order on restart."""
     return sorted(members, key=lambda each: (members[each].instance_id or "\uffff", each))
 
 

@@ -1,4 +1,4 @@
-"""Calls the application's handlers and hooks, which may be async or not, but no generators."""
+"""Calls the application's handlers and hooks, which may be plain or async functions."""
 
 import inspect
 from collections.abc import Callable
@@ -13,7 +13,7 @@ _GENERATORS: Final = (GeneratorType, AsyncGeneratorType)
 
 
 class NeverRuns(ConfigError):
-    """A function of the application has a `yield` in it, so calling it does nothing."""
+    """A handler or hook is a generator function, so calling it would not run its body."""
 
     def __init__(self, function: object) -> None:
         name = getattr(function, "__qualname__", function)
@@ -24,7 +24,7 @@ class NeverRuns(ConfigError):
 
 
 def check_hook(hook: object) -> None:
-    """Raises NeverRuns for what is plainly a generator function."""
+    """Raise NeverRuns if `hook` is a generator function or an async generator function."""
     for function in (hook, type(hook).__call__):
         if inspect.isasyncgenfunction(function) or (
             inspect.isgeneratorfunction(function) and not _is_old_coroutine(function)
@@ -38,15 +38,16 @@ def _is_old_coroutine(function: object) -> bool:
 
 
 async def call_hook(hook: Callable[[T], object], argument: T) -> None:
-    """Call a function of the application, and wait for its end. Raises NeverRuns, too."""
+    """Call a hook and await its result if necessary. Raise NeverRuns if it returns a generator."""
     await complete_call(hook(argument))
 
 
 async def complete_call(result: object) -> None:
-    """Await a function's result if that is awaitable. Raises NeverRuns for a generator."""
+    """Await a function's result if it is awaitable. Raise NeverRuns if it is a generator."""
     if inspect.isawaitable(result):
         result = await result
-    while isinstance(result, CoroutineType):  # from an async decorator around an async function
+    # An async decorator around an async function can return another coroutine.
+    while isinstance(result, CoroutineType):
         result = await result
     if isinstance(result, _GENERATORS):
         raise NeverRuns(result)

@@ -1,4 +1,4 @@
-"""What every client can be told; durations in ms, as Kafka's settings of the same names."""
+"""The options that all clients share. Durations are in milliseconds, as in Kafka's settings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,32 @@ _MAX_IDLE: Final = "connections_max_idle_ms"
 
 
 class ConnectionOptions(SecurityOptions, total=False):
-    """Keyword arguments of every client; the defaults are those of `ClientConfig`."""
+    """The keyword arguments that every client accepts, in addition to `SecurityOptions`.
+
+    The option names of other Kafka clients are accepted too; see docs/migrating.md.
+
+    Attributes:
+        client_id: The name under which brokers log the client and apply quotas. Defaults to
+            `minikafka-producer`, `minikafka-consumer` or `minikafka-admin`.
+        request_timeout_ms: How long the client waits for one response before it closes the
+            connection. Defaults to 30,000.
+        connect_timeout_ms: The time limit for opening a connection, and for connecting in `start`.
+            Defaults to 10,000.
+        close_timeout_ms: The time limit for finishing pending work in `close`. Defaults to 5,000.
+        retry_backoff_ms: The delay before the first retry of a request. It doubles with each
+            further retry. Defaults to 100.
+        retry_backoff_max_ms: The upper limit of the retry delay. Defaults to 1,000.
+        reconnect_backoff_ms: The delay after a failed connection attempt. It doubles with each
+            further failure. Defaults to 50.
+        reconnect_backoff_max_ms: The upper limit of the reconnect delay. Defaults to 1,000.
+        metadata_max_age_ms: The longest time between metadata refreshes. Defaults to 300,000.
+        connections_max_idle_ms: The time after which an unused connection is closed. None, 0 or -1
+            keeps connections open. Defaults to 540,000.
+        socket_keepalive_enable: Whether to send TCP keepalive probes. Defaults to True.
+        allow_auto_create_topics: Whether a broker may create a missing topic that the client uses,
+            if the broker's `auto.create.topics.enable` is on. Defaults to True.
+        tracer: A `Tracer` that propagates trace context in record headers. Defaults to None.
+    """
 
     client_id: str
     request_timeout_ms: float
@@ -31,24 +56,25 @@ class ConnectionOptions(SecurityOptions, total=False):
 
 
 class CallOptions(ConnectionOptions, total=False):
-    """Those of consumer and admin, whose calls have a timeout in common."""
+    """The keyword arguments of consumers and the admin client, in addition to `ConnectionOptions`.
+
+    Attributes:
+        api_timeout_ms: The default time limit of a method call, including its retries. This is
+            Kafka's `default.api.timeout.ms`. Defaults to 60,000.
+    """
 
     api_timeout_ms: float
 
 
 class ClientConfig(NamedTuple):
-    """The part of the options that producer, consumer and admin have in common."""
+    """The validated options that all clients share. `CallOptions` documents the fields."""
 
     bootstrap: tuple[tuple[str, int], ...]
     client_id: str = "minikafka-client"
     request_timeout_ms: float = 30_000
-    """How long one request may go unanswered before its connection is given up."""
     api_timeout_ms: float = 60_000
-    """How long a call that may try several times takes at most (default.api.timeout.ms)."""
     connect_timeout_ms: float = 10_000
-    """How long a connection may take to come about, and so the client to start."""
     close_timeout_ms: float = 5_000
-    """How long `close` takes at most to finish what is open."""
     retry_backoff_ms: float = 100
     retry_backoff_max_ms: float = 1_000
     reconnect_backoff_ms: float = 50
@@ -58,12 +84,11 @@ class ClientConfig(NamedTuple):
     tracer: Tracer | None = None
     security: Security = Security()
     connections_max_idle_ms: float | None = 540_000
-    """An unused connection is closed after this long; never with None, 0 or -1."""
     socket_keepalive_enable: bool = True
 
     @classmethod
     def of(cls, bootstrap: str | Iterable[str], options: Mapping[str, Any]) -> ClientConfig:
-        """The config for a constructor's arguments. Raises ConfigError."""
+        """Build the config from a constructor's arguments, or raise ConfigError."""
         for name, value in options.items():
             if name.endswith("_ms") and not (name == _MAX_IDLE and value in (None, -1)):
                 at_least(name, value, 0)
@@ -78,22 +103,23 @@ class ClientConfig(NamedTuple):
 
     @property
     def request_timeout_s(self) -> float:
-        """`request_timeout_ms` in seconds."""
         return self.request_timeout_ms / 1000
 
     @property
     def api_timeout_s(self) -> float:
-        """`api_timeout_ms` in seconds."""
         return self.api_timeout_ms / 1000
 
     @property
     def connect_timeout_s(self) -> float:
-        """`connect_timeout_ms` in seconds, never more than a whole call may take."""
+        """The connect timeout in seconds, capped at `api_timeout_ms`."""
         return min(self.connect_timeout_ms, self.api_timeout_ms) / 1000
 
 
 def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]:
-    """`host:port` texts, comma-separated or several, as (host, port). Raises ConfigError."""
+    """Parse a comma-separated string or a list of `host:port` addresses into (host, port) pairs.
+
+    Raise ConfigError if an address is malformed or if there is none.
+    """
     if not isinstance(servers, Iterable):
         raise ConfigError(f"bootstrap is {servers!r}: 'host:port', or several")
     texts = servers.split(",") if isinstance(servers, str) else list(servers)
@@ -111,7 +137,7 @@ def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]
 
 
 def at_least(name: str, value: float, least: float) -> None:
-    """Raises ConfigError when a number is too small."""
+    """Raise ConfigError unless the option `name` is a number that is at least `least`."""
     if not isinstance(value, int | float):
         raise ConfigError(f"{name} is {value!r}, a number is needed")
     if value < least:

@@ -1,7 +1,7 @@
-"""Requests to the broker that coordinates a group or a transactional id.
+"""Sends requests to the broker that coordinates a group or a transactional id.
 
-They use a connection of their own: responses arrive in order, and a JoinGroup or a Produce request
-can take long.
+These requests use a separate connection, because responses arrive in order and a JoinGroup or
+Produce request can take a long time.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class CoordinatorType(IntEnum):
 
 
 class Coordinator:
-    """The coordinator of one key: found when first needed, and again when it has moved."""
+    """The coordinator of one group or transactional id, found on first use and after it moves."""
 
     def __init__(self, cluster: Cluster, key: str, key_type: CoordinatorType) -> None:
         self._cluster = cluster
@@ -42,7 +42,7 @@ class Coordinator:
         self._node: int | None = None
 
     async def node_id(self, deadline: float) -> int:
-        """The coordinator's broker, looked up unless known. Raises ClientError."""
+        """Return the coordinator's node id, looking it up if needed. May raise ClientError."""
         if self._node is None:
             self._node = await self._find(deadline)
         return self._node
@@ -56,7 +56,7 @@ class Coordinator:
         *,
         patience_s: float | None = None,
     ) -> R:
-        """Send one request, without retries; see `Cluster.ask`. Raises ClientError."""
+        """Send one request to the coordinator, without retries. See `Cluster.ask`."""
         node = COORDINATOR - await self.node_id(deadline)
         try:
             return await self._cluster.ask(
@@ -67,14 +67,14 @@ class Coordinator:
             raise
 
     def check(self, code: int, message: str | None = None) -> None:
-        """Raises BrokerError for an error code, and forgets a coordinator that has moved."""
+        """Raise BrokerError unless `code` is `NONE`, and forget the coordinator if it has moved."""
         if code:
             self.forget_if_moved(code)
             kind = "group" if self._key_type is CoordinatorType.GROUP else "transactional id"
             raise BrokerError(code, f"{kind} {self._key}", message)
 
     def forget_if_moved(self, code: int) -> None:
-        """Look the coordinator up again if an error code says that it is elsewhere."""
+        """Forget the cached coordinator if the error code says that it has moved or is down."""
         if code in _MOVED:
             self._node = None
 
@@ -89,7 +89,7 @@ class Coordinator:
 
     async def _find(self, deadline: float) -> int:
         def request(version: int) -> FindCoordinatorRequest:
-            if version < 4:  # KIP-699
+            if version < 4:  # Version 4 replaced the single key with a list (KIP-699).
                 return FindCoordinatorRequest(key=self._key, key_type=self._key_type)
             return FindCoordinatorRequest(coordinator_keys=[self._key], key_type=self._key_type)
 

@@ -1,31 +1,31 @@
-"""What the client raises. `retriable` tells whether the same call may succeed later.
+"""The exceptions of the SDK. Their `retriable` attribute says whether a retry may succeed.
 
     Exception
     └── ClientError
-        ├── ConfigError            an argument that cannot be; also a ValueError
-        │   └── UnknownOption      a keyword that the client does not have; also a TypeError
+        ├── ConfigError            an invalid argument; also a ValueError
+        │   └── UnknownOption      an unknown keyword argument; also a TypeError
         ├── AuthenticationError    the connection could not be secured
-        │   ├── TlsError           a certificate was not accepted, by either side
+        │   ├── TlsError           either side rejected a certificate
         │   └── SaslError          the broker rejected the credentials or the mechanism
         ├── SerializationError     a key or value could not be converted
-        │   └── DeserializationError   of a consumed record (`.record`)
-        ├── SchemaRegistryError    the registry refused a request, or could not be reached
-        ├── BrokerError            the broker answered with an error code (`.code`)
+        │   └── DeserializationError   a consumed record is unreadable (`.record`)
+        ├── SchemaRegistryError    the registry rejected a request or could not be reached
+        ├── BrokerError            the broker responded with an error code (`.code`)
         │   ├── AuthorizationError the principal lacks an ACL
-        │   └── OffsetOutOfRange   no such offset, and the reset policy is "error"
-        ├── NotConnected           no broker, or not the one that is needed, could be reached
-        ├── Timeout                no answer within the call's timeout; also a TimeoutError
-        │   └── DeliveryTimeout    a record not acknowledged within delivery_timeout_ms
+        │   └── OffsetOutOfRange   the offset is not in the log, and the reset policy is "error"
+        ├── NotConnected           a required broker could not be reached
+        ├── Timeout                a call exceeded its time limit; also a TimeoutError
+        │   └── DeliveryTimeout    a record was not acknowledged within delivery_timeout_ms
         ├── TransactionError
-        │   ├── TransactionAborted         not committed; begin another transaction
+        │   ├── TransactionAborted         the transaction was not committed
         │   ├── TransactionOutcomeUnknown  the commit is not confirmed; also a Timeout
-        │   ├── ProducerFenced             a newer producer has the transactional id
-        │   └── TransactionStateError      a call that does not fit the transaction's state
-        ├── HandlerError           a service's handler has failed for a record (`.record`)
-        ├── BufferFull             more unsent bytes than buffer_bytes: await `ready()` first
-        ├── CorruptData            a batch whose CRC or contents are wrong
-        │   └── CorruptMessage     the broker has found that; also a BrokerError
-        └── Closed                 the client is closed, or was while the call waited
+        │   ├── ProducerFenced             a newer producer has the same transactional id
+        │   └── TransactionStateError      the call is invalid in the transaction's state
+        ├── HandlerError           a service's handler failed for a record (`.record`)
+        ├── BufferFull             unacknowledged records fill buffer_bytes
+        ├── CorruptData            a batch has a wrong CRC or malformed contents
+        │   └── CorruptMessage     the broker detected the damage; also a BrokerError
+        └── Closed                 the client is closed, or was closed during the call
 
 A record whose delivery timed out, or whose producer was closed, may still have been written.
 """
@@ -39,12 +39,17 @@ from minikafka_client.serialization.interfaces import RawRecord
 
 
 class ClientError(Exception):
-    """Everything below comes from the client."""
+    """The base class of the SDK's exceptions.
+
+    Attributes:
+        retriable: Whether the same call may succeed if it is repeated later.
+    """
 
     retriable = False
 
     def __reduce__(self) -> tuple[object, ...]:
-        # For process pools: by default `args` would be passed to constructors that take others.
+        # Process pools pickle exceptions. By default, unpickling would pass `args` to constructors
+        # that take other parameters.
         return _restore, (type(self), self.args), self.__dict__
 
 
@@ -55,15 +60,15 @@ def _restore(kind: type[ClientError], args: tuple[object, ...]) -> ClientError:
 
 
 class ConfigError(ClientError, ValueError):
-    """An argument that cannot be."""
+    """An option or an argument is invalid."""
 
 
 class UnknownOption(ConfigError, TypeError):
-    """A keyword that the client does not have; the message says what to use instead."""
+    """A client received an unknown keyword argument. The message suggests what to use instead."""
 
 
 class AuthenticationError(ClientError):
-    """A connection could not be secured, and trying again with the same settings will not help."""
+    """A connection could not be secured. Retrying with the same settings will not help."""
 
 
 class TlsError(AuthenticationError):
@@ -75,11 +80,22 @@ class SaslError(AuthenticationError):
 
 
 class SerializationError(ClientError):
-    """A key or value could not be converted; `__cause__` is what the serializer raised."""
+    """A key or value could not be converted. `__cause__` is the serializer's exception, if any."""
 
 
 class DeserializationError(SerializationError):
-    """The `field` ("key" or "value") of a record could not be read; `record` has its bytes."""
+    """The key or the value of a consumed record could not be deserialized.
+
+    Args:
+        record: The record with its original bytes. Also available as an attribute.
+        field: `"key"` or `"value"`. Also available as an attribute.
+        reason: The description of the failure, for the message.
+
+    Attributes:
+        topic: The record's topic.
+        partition: The record's partition number.
+        offset: The record's offset.
+    """
 
     def __init__(self, record: RawRecord, field: str, reason: str) -> None:
         self.record = record
@@ -92,7 +108,16 @@ class DeserializationError(SerializationError):
 
 
 class SchemaRegistryError(ClientError):
-    """`status` is the HTTP status, None without a response; `error_code` is the registry's."""
+    """The schema registry rejected a request or could not be reached.
+
+    All arguments except `message` are available as attributes.
+
+    Args:
+        message: The description of the failure.
+        status: The HTTP status, or None if there was no response.
+        error_code: The registry's error code, such as 40401 for an unknown subject, or None.
+        retriable: Whether the request may succeed if it is repeated later.
+    """
 
     def __init__(
         self,
@@ -109,10 +134,19 @@ class SchemaRegistryError(ClientError):
 
 
 class BrokerError(ClientError):
-    """An error code of the broker's, with Kafka's text for it or the broker's own."""
+    """A broker responded with an error code.
+
+    The arguments are available as attributes.
+
+    Args:
+        code: The error code. The attribute is an `ErrorCode`, so compare it with a member such as
+            `ErrorCode.TOPIC_ALREADY_EXISTS`.
+        where: The affected resource, such as `orders-0`, or an empty string.
+        message: The broker's error message. Defaults to Kafka's standard text for the code.
+    """
 
     def __new__(cls, code: object = 0, *_: object, **__: object) -> Self:
-        """Choose the subclass by the code, as OSError does by errno."""
+        """Choose the subclass from the error code, as OSError does from errno."""
         name = error_code(code).name if isinstance(code, int) and cls is BrokerError else ""
         chosen: type[BrokerError] = cls
         if name.endswith("_AUTHORIZATION_FAILED"):
@@ -128,47 +162,47 @@ class BrokerError(ClientError):
         super().__init__(f"{where}: {self.code.name}: {self.message}".removeprefix(": "))
 
     @property
-    def retriable(self) -> bool:  # type: ignore[override]  # depends on the code here
-        """Whether Kafka's clients would try again."""
+    def retriable(self) -> bool:  # type: ignore[override]  # The value depends on the code.
+        """Whether Kafka defines the error code as retriable."""
         return self.code.retriable
 
 
 class AuthorizationError(BrokerError):
-    """The client is authenticated, but no ACL allows what it asked for."""
+    """The client is authenticated, but no ACL allows the requested operation."""
 
     def __str__(self) -> str:
         return f"{super().__str__()} (the client's principal needs an ACL for this)"
 
 
 class OffsetOutOfRange(BrokerError):
-    """The position is outside of the partition's log."""
+    """The consumer's position is outside the log, and `on_out_of_range` is `"error"`."""
 
 
 class NotConnected(ClientError):
-    """A broker that is needed could not be reached."""
+    """A required broker could not be reached."""
 
     retriable = True
 
 
 class Timeout(ClientError, TimeoutError):
-    """The call's timeout is over."""
+    """A call did not finish within its time limit. The operation may still have taken effect."""
 
     retriable = True
 
 
 class DeliveryTimeout(Timeout):
-    """A record has not been acknowledged in time; whether it was written is unknown."""
+    """A record was not acknowledged in time. It may or may not have been written."""
 
 
 class TransactionError(ClientError):
-    """The base of the errors that concern a transaction as a whole."""
+    """The base class of the errors that concern a transaction as a whole."""
 
 
 class TransactionAborted(TransactionError):
-    """The transaction is not committed and never will be; `__cause__` says why."""
+    """The transaction was not committed and never will be. `__cause__` holds the reason."""
 
     @property
-    def retriable(self) -> bool:  # type: ignore[override]  # depends on the cause here
+    def retriable(self) -> bool:  # type: ignore[override]  # The value depends on the cause.
         """Whether the same work may succeed in a new transaction."""
         cause = self.__cause__
         if isinstance(cause, BrokerError) and cause.code in _ENDS_ONE_TRANSACTION:
@@ -193,21 +227,27 @@ _ENDS_ONE_TRANSACTION = frozenset(
 
 
 class TransactionOutcomeUnknown(TransactionError, Timeout):
-    """The commit may have taken effect, so repeating the transaction could duplicate it."""
+    """The commit is unconfirmed, so repeating the transaction could duplicate its records."""
 
     retriable = False
 
 
 class ProducerFenced(TransactionError):
-    """A newer producer has the transactional id. This one can only be closed."""
+    """A newer producer has started with the same transactional id. Close this producer."""
 
 
 class TransactionStateError(TransactionError):
-    """A call that does not fit the state of the transaction, such as `send` outside of one."""
+    """A call is invalid in the current state, such as `send` outside a transaction."""
 
 
 class HandlerError(ClientError):
-    """A service's handler has raised `__cause__`; `record` has the original bytes."""
+    """A service's handler raised an exception for a record.
+
+    Args:
+        record: The record with its original bytes. Also available as an attribute.
+        attempts: The number of times the handler was called. Also available as an attribute.
+        cause: The handler's exception, which the service also sets as `__cause__`.
+    """
 
     def __init__(self, record: RawRecord, attempts: int, cause: BaseException) -> None:
         self.record = record
@@ -219,18 +259,18 @@ class HandlerError(ClientError):
 
 
 class BufferFull(ClientError):
-    """The producer holds as many bytes as it may."""
+    """The producer's unacknowledged records fill `buffer_bytes`. Await `Producer.ready` first."""
 
     retriable = True
 
 
 class CorruptData(ClientError):
-    """A broker has sent a batch that is damaged."""
+    """A fetched batch has a wrong CRC or malformed contents."""
 
 
 class CorruptMessage(BrokerError, CorruptData):
-    """The broker itself has found the damage: it is caught as either of the two."""
+    """The broker reported `CORRUPT_MESSAGE`. This is both a BrokerError and a CorruptData."""
 
 
 class Closed(ClientError):
-    """The client is closed."""
+    """The client is closed, has not been started, or was closed during the call."""

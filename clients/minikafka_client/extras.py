@@ -1,4 +1,4 @@
-"""Names the optional extra that a failed import belongs to."""
+"""Adds an installation hint to the error for a missing optional dependency."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,7 +8,7 @@ from minikafka.extras import install_hint
 
 @contextmanager
 def requires_extra(extra: str) -> Iterator[None]:
-    """Wrap the imports of optional packages."""
+    """Re-raise a ModuleNotFoundError from the block with the command that installs `extra`."""
     try:
         yield
     except ModuleNotFoundError as error:

@@ -1,9 +1,7 @@
-"""Records as they come from a broker: batches that are decoded no further than they are asked for.
+"""Consumed records, and fetched batches that decode their records only on demand.
 
-A fetch returns record batches as bytes. `FetchedBatch` is one of them: `values()` reads values
-only, `records()` everything. Uncompressed and compressed batches look the same from here.
-
-Measured: bench/sdk/consume.py.
+A `FetchedBatch` wraps the bytes of one record batch, compressed or not. `values()` decodes only the
+values, and `records()` decodes all fields. bench/sdk/consume.py measures both.
 """
 
 from __future__ import annotations
@@ -23,14 +21,20 @@ T = TypeVar("T")
 
 
 class TopicPartition(NamedTuple):
-    """A partition of a topic."""
+    """A partition of a topic. Methods that take one also accept a plain tuple unless typed
+    otherwise.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition number, counted from 0.
+    """
 
     topic: str
     partition: int
 
 
 def by_topic(places: Iterable[tuple[T, int]]) -> dict[T, list[int]]:
-    """Partition numbers by topic name or id, as requests list them."""
+    """Group partition numbers by topic name or topic id, as requests list them."""
     topics: dict[T, list[int]] = {}
     for topic, partition in places:
         topics.setdefault(topic, []).append(partition)
@@ -38,12 +42,22 @@ def by_topic(places: Iterable[tuple[T, int]]) -> dict[T, list[int]]:
 
 
 def describe(places: Iterable[TopicPartition]) -> str:
-    """For messages: `orders-0, orders-1`."""
+    """Format partitions for a message, such as `orders-0, orders-1`."""
     return ", ".join(f"{topic}-{partition}" for topic, partition in sorted(places))
 
 
 class ConsumerRecord(NamedTuple, Generic[K, V]):
-    """A record as a consumer sees it; the timestamp in ms since 1970."""
+    """A record that a consumer has read.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition number.
+        offset: The record's offset in the partition.
+        timestamp_ms: The record's timestamp, in milliseconds since the epoch.
+        key: The key as bytes or as the deserializer's result, or None if there is no key.
+        value: The value as bytes or as the deserializer's result, or None for a tombstone.
+        headers: The `(name, value)` pairs of the headers. A name may occur more than once.
+    """
 
     topic: str
     partition: int
@@ -55,9 +69,24 @@ class ConsumerRecord(NamedTuple, Generic[K, V]):
 
 
 class FetchedBatch(Generic[K, V]):
-    """The records of one partition from `first_offset` up to, but without, `next_offset`.
+    """Consecutive records of one partition, which form a record batch or a part of one.
 
-    That is a record batch of the log, or part of one. After compaction offsets may have gaps.
+    Consumers create these objects. Iterate over a batch to get its records. In a compacted topic,
+    the offsets may have gaps.
+
+    Args:
+        topic_partition: The `(topic, partition)` that the batch was fetched from.
+        data: The bytes of the whole record batch.
+        header: The decoded batch header.
+        first_offset: The first offset to include.
+        next_offset: The offset after the last one to include.
+        records: The deserialized records, or None to decode them from `data` on demand.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition number.
+        first_offset: The first offset that the batch covers.
+        next_offset: The offset after the batch, which is the offset to commit for it.
     """
 
     __slots__ = (
@@ -89,33 +118,43 @@ class FetchedBatch(Generic[K, V]):
     def part(
         self, first: int, end: int, records: list[ConsumerRecord[K, V]] | None = None
     ) -> FetchedBatch[K, V]:
-        """The offsets from `first` up to `end`; `records` are those, if they were deserialized."""
+        """Return a batch that contains only a range of this batch's offsets.
+
+        Args:
+            first: The first offset to include.
+            end: The offset after the last one to include.
+            records: The deserialized records of that range, if the caller already has them.
+        """
         if records is None and self._records is not None:
             records = [each for each in self._records if first <= each.offset < end]
         place = (self.topic, self.partition)
         return FetchedBatch(place, self._data, self._header, first, end, records)
 
     def rest_from(self, offset: int) -> FetchedBatch[K, V]:
-        """The same without the records before `offset`."""
+        """Return a batch without this batch's first records.
+
+        Args:
+            offset: The first offset to include.
+        """
         return self.part(offset, self.next_offset)
 
     @property
     def size_bytes(self) -> int:
-        """The size of the whole record batch on the wire, header included."""
+        """The size of the whole record batch on the wire, including its header."""
         return len(self._data)
 
     @property
     def leader_epoch(self) -> int:
-        """Of the leader that has written the batch."""
+        """The epoch of the leader that wrote the batch."""
         return self._header.partition_leader_epoch
 
     @property
     def max_timestamp_ms(self) -> int:
-        """The largest timestamp of its records."""
+        """The largest timestamp in the whole record batch, in milliseconds since the epoch."""
         return self._header.max_timestamp
 
     def __len__(self) -> int:
-        """The number of records; an upper bound for part of a compacted batch."""
+        """Return the number of records. For a part of a compacted batch, this is an upper bound."""
         if self._records is not None:
             return len(self._records)
         return min(self._header.record_count, self.next_offset - self.first_offset)
@@ -124,7 +163,12 @@ class FetchedBatch(Generic[K, V]):
         return self.records()
 
     def values(self) -> list[V | None]:
-        """The values, without decoding the other fields. Raises as `records`."""
+        """Return the values of the records, which is faster than decoding whole records.
+
+        Raises:
+            CorruptData: The batch is damaged.
+            ConfigError: The batch's compression codec is not installed.
+        """
         header = self._header
         values: list[Any] | None = None
         if self._records is None and self._is_whole():
@@ -136,7 +180,12 @@ class FetchedBatch(Generic[K, V]):
         return [record.value for record in self.records()] if values is None else values
 
     def records(self) -> Iterator[ConsumerRecord[K, V]]:
-        """The records. Raises CorruptData, or ConfigError if their codec is not installed."""
+        """Return an iterator over the records.
+
+        Raises:
+            CorruptData: The batch is damaged.
+            ConfigError: The batch's compression codec is not installed.
+        """
         if self._records is not None:
             return iter(self._records)
         try:

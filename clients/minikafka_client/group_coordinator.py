@@ -1,4 +1,4 @@
-"""A group's coordinator as one client sees it: the member's identity, and committed offsets."""
+"""A client's access to a group coordinator: the member's identity and the committed offsets."""
 
 from __future__ import annotations
 
@@ -30,22 +30,34 @@ from minikafka_client.fetched import TopicPartition, by_topic, describe
 from minikafka_client.offsets import raise_worst
 
 _NAMES_AT_MOST: Final = 9
-"""Later versions of OffsetCommit and OffsetFetch name topics by id."""
+"""The last version of OffsetCommit and OffsetFetch that identifies topics by name."""
 _IDS_AT_MOST: Final = 10
 
 
 class GroupMetadata(NamedTuple):
-    """A member's identity, by which a transaction's offsets are fenced (KIP-447)."""
+    """A consumer's identity in its group, used to fence transactional commits (KIP-447).
+
+    Attributes:
+        group_id: The id of the group.
+        generation_id: The generation of a classic group, or the member epoch with KIP-848. It is -1
+            if the consumer is not a member.
+        member_id: The id of the member, or an empty string if it has none yet.
+        group_instance_id: The id of a static member, otherwise None.
+    """
 
     group_id: str
     generation_id: int
-    """Under KIP-848 the member epoch; -1 for a consumer that is no member."""
     member_id: str
     group_instance_id: str | None
 
 
 class OffsetAndEpoch(NamedTuple):
-    """An offset to commit, and the leader epoch of the record before it (-1: unknown)."""
+    """An offset to commit, with the leader epoch that lets consumers detect log truncation.
+
+    Attributes:
+        offset: The offset of the next record to consume.
+        leader_epoch: The leader epoch of the record before `offset`, or -1 if unknown.
+    """
 
     offset: int
     leader_epoch: int = -1
@@ -55,7 +67,7 @@ Failures = dict[TopicPartition, ClientError]
 
 
 class GroupCoordinator(Coordinator):
-    """The coordinator of one group, and this client's place in that group."""
+    """The coordinator of one group, and this client's member id and generation in that group."""
 
     def __init__(self, cluster: Cluster, group_id: str) -> None:
         super().__init__(cluster, group_id, CoordinatorType.GROUP)
@@ -68,32 +80,32 @@ class GroupCoordinator(Coordinator):
 
     @property
     def member(self) -> GroupMetadata:
-        """In whose name offsets are committed."""
+        """The identity with which offsets are committed."""
         return GroupMetadata(self.group_id, self.generation, self.member_id, self.instance_id)
 
     @property
     def is_joining(self) -> bool:
-        """Whether JoinGroup or SyncGroup is under way, so that `generation` is about to change."""
+        """Whether a JoinGroup or SyncGroup exchange is running, which will change `generation`."""
         return not self._joined.is_set()
 
     def is_in_generation(self, generation: int) -> bool:
-        """Whether a response to a request of this generation still says something."""
+        """Return whether the member is still in this generation and is not rejoining."""
         return self.generation == generation and not self.is_joining
 
     @contextmanager
     def joining(self) -> Iterator[None]:
-        """Encloses JoinGroup and SyncGroup."""
+        """Set `is_joining` for the duration of a JoinGroup and SyncGroup exchange."""
         self._joined.clear()
         try:
             yield
         except asyncio.CancelledError:
-            self.disconnect()  # later requests would wait behind the response that nobody wants
+            self.disconnect()  # Otherwise later requests would queue behind the abandoned response.
             raise
         finally:
             self._joined.set()
 
     async def until_joined(self) -> None:
-        """Wait while `is_joining`."""
+        """Wait until no JoinGroup or SyncGroup exchange is running."""
         while self.is_joining:
             await self._joined.wait()
 
@@ -103,7 +115,10 @@ class GroupCoordinator(Coordinator):
         epochs: Mapping[TopicPartition, int],
         deadline: float,
     ) -> None:
-        """Store offsets, with leader epochs where given, retrying. Raises BrokerError, Timeout."""
+        """Commit offsets and their optional leader epochs, with retries.
+
+        Raise BrokerError if an offset is rejected, and Timeout at the deadline.
+        """
         wanted = {
             TopicPartition(*place): OffsetAndEpoch(offset, epochs.get(place, -1))
             for place, offset in offsets.items()
@@ -117,7 +132,10 @@ class GroupCoordinator(Coordinator):
     async def committed(
         self, places: list[TopicPartition] | None, deadline: float, *, require_stable: bool = True
     ) -> dict[TopicPartition, int]:
-        """The offsets that the group has (None: all), retrying. Raises BrokerError, Timeout."""
+        """Fetch the committed offsets of the given partitions, or of all if None, with retries.
+
+        Raise BrokerError if the request is rejected, and Timeout at the deadline.
+        """
 
         async def attempt() -> dict[TopicPartition, int]:
             offsets, failures = await self.fetch_offsets(places, deadline, stable=require_stable)
@@ -132,9 +150,10 @@ class GroupCoordinator(Coordinator):
         topic_ids: Mapping[str, UUID | None],
         deadline: float,
     ) -> Failures:
-        """One OffsetCommit; returns the partitions that failed. Raises as `ask`.
+        """Send one OffsetCommit request and return the errors by partition.
 
-        With all topic ids given, Kafka 4.2 and later refuses offsets of a former topic of the name.
+        If all topic ids are given, Kafka 4.2 and later reject offsets that belong to a deleted
+        topic of the same name.
         """
         topics: dict[str, OffsetCommitRequestTopic] = {}
         for (name, index), (offset, epoch) in offsets.items():
@@ -171,7 +190,10 @@ class GroupCoordinator(Coordinator):
     async def fetch_offsets(
         self, places: list[TopicPartition] | None, deadline: float, *, stable: bool = True
     ) -> tuple[dict[TopicPartition, int], Failures]:
-        """One OffsetFetch; if `stable`, an offset in an open transaction fails. Raises as `ask`."""
+        """Send one OffsetFetch request and return the offsets and the errors by partition.
+
+        With `stable`, a partition whose offset is pending in an open transaction has an error.
+        """
         request = partial(_offset_fetch, self.group_id, places, stable)
         answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)
         group = answer.groups[0] if answer.groups else answer
@@ -196,7 +218,10 @@ class GroupCoordinator(Coordinator):
 def _offset_fetch(
     group_id: str, places: list[TopicPartition] | None, stable: bool, version: int
 ) -> OffsetFetchRequest:
-    """Version 7 brought stable offsets (KIP-447), version 8 a list of groups (KIP-709)."""
+    """Build an OffsetFetch request for the given API version.
+
+    Version 7 added stable offsets (KIP-447), and version 8 added a list of groups (KIP-709).
+    """
     asked = by_topic(places or ()).items()
     if version < 8:
         plain = [OffsetFetchRequestTopic(name=name, partition_indexes=each) for name, each in asked]

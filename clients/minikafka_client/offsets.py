@@ -1,4 +1,4 @@
-"""Offsets by timestamp, or of a log's start and end (ListOffsets), asked of each leader."""
+"""Looks up offsets by timestamp, or at the ends of a log, with ListOffsets requests."""
 
 from __future__ import annotations
 
@@ -24,11 +24,20 @@ EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
 _AT_MOST: Final = 8
 _SINCE: Final = {MAX_TIMESTAMP: (7, "MAX_TIMESTAMP"), -4: (8, "the earliest local offset")}
-"""Earlier versions take these for points in time, and answer with the first record."""
+"""The API version that each special timestamp needs. Earlier versions would treat the value as a
+time and return the first record.
+"""
 
 
 class FoundOffset(NamedTuple):
-    """An offset and its record's timestamp (ms); -1 where there is none."""
+    """The result of an offset lookup in one partition.
+
+    Attributes:
+        offset: The offset, or -1 if no record matches.
+        timestamp_ms: The record's timestamp in milliseconds since the epoch, or -1 if there is
+            none, as for `EARLIEST` and `LATEST`.
+        leader_epoch: The leader epoch at that offset, or -1 if unknown.
+    """
 
     offset: int
     timestamp_ms: int
@@ -38,9 +47,9 @@ class FoundOffset(NamedTuple):
 async def list_offsets(
     cluster: Cluster, asked: Mapping[TopicPartition, int], deadline: float, isolation_level: int = 0
 ) -> dict[TopicPartition, FoundOffset]:
-    """The offset of each partition for a timestamp (ms) or a special one from above.
+    """Return each partition's offset for a time in milliseconds or a constant such as LATEST.
 
-    Tries again after retriable errors. Raises BrokerError, Timeout.
+    Retriable errors are retried. Raise BrokerError for other errors, and Timeout at the deadline.
     """
     found: dict[TopicPartition, FoundOffset] = {}
     await _ask_until_found(cluster, asked, found, deadline, isolation_level)
@@ -50,7 +59,10 @@ async def list_offsets(
 async def try_list_offsets(
     cluster: Cluster, asked: Mapping[TopicPartition, int], deadline: float, isolation_level: int
 ) -> dict[TopicPartition, FoundOffset | ClientError]:
-    """As `list_offsets`, but a partition fails alone, and no leader waits for another."""
+    """Look up offsets like `list_offsets`, but return errors instead of raising them.
+
+    The leaders are queried concurrently, so a slow leader does not delay the others.
+    """
     found: dict[TopicPartition, FoundOffset] = {}
     failures: dict[TopicPartition, ClientError] = {}
     by_leader: dict[int, dict[TopicPartition, int]] = {}
@@ -80,7 +92,8 @@ async def _ask_until_found(
         if stale:
             await cluster.refresh(stale, cluster.remaining(deadline))
         missing = {place: stamp for place, stamp in asked.items() if place not in found}
-        stale.update(place.topic for place in missing)  # in case there is another attempt
+        # Refresh these topics before the next attempt, if there is one.
+        stale.update(place.topic for place in missing)
         await ask_leaders(cluster, missing, found, deadline, isolation_level)
 
     await cluster.retry(attempt, deadline)
@@ -93,9 +106,9 @@ async def ask_leaders(
     deadline: float,
     isolation_level: int,
 ) -> None:
-    """One attempt: adds to `found` what is told, then raises the worst failure.
+    """Query each leader once, add the offsets to `found`, and then raise the worst failure.
 
-    That is BrokerError, NotConnected, or Timeout.
+    The failure is a BrokerError, NotConnected or Timeout.
     """
     failures: list[ClientError] = []
     by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
@@ -146,7 +159,10 @@ def _request(
 
 
 def _idle_connection(cluster: Cluster, node_id: int) -> int:
-    """A broker responds in order, so its second connection is used while a long poll is open."""
+    """Return the key of the less busy of the two connections to a broker.
+
+    A broker responds in order, so the lookup should not queue behind a long poll.
+    """
 
     def load(key: int) -> tuple[float, int]:
         channel = cluster.connected(key)
@@ -156,7 +172,7 @@ def _idle_connection(cluster: Cluster, node_id: int) -> int:
 
 
 def no_leader(cluster: Cluster, topic: str, partition: int) -> BrokerError:
-    """Why the metadata has no leader for a partition."""
+    """Return the error that explains why the metadata has no leader for a partition."""
     info = cluster.topics.get(topic)
     code = ErrorCode.LEADER_NOT_AVAILABLE
     if info is not None and (info.error_code or partition not in info.partitions):
@@ -165,6 +181,6 @@ def no_leader(cluster: Cluster, topic: str, partition: int) -> BrokerError:
 
 
 def raise_worst(failures: Collection[ClientError]) -> None:
-    """Raise the first failure that is not retriable, else the first, if there is any."""
+    """Raise the first non-retriable failure, or else the first failure, if there is any."""
     if failures:
         raise min(failures, key=lambda failure: failure.retriable)

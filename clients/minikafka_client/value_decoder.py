@@ -1,8 +1,8 @@
-"""Cuts the values out of a record batch, for a third of what whole records cost (ADR 27).
+"""Extracts only the values of a record batch, at a third of the cost of whole records (ADR 27).
 
-A record is: length, attributes, timestamp delta, offset delta, key length, key, value length,
-value, headers. Lengths and deltas are zigzag varints. Nothing is refused here: a batch that does
-not add up is left to `minikafka.records.record`, which says what is wrong with it.
+A record consists of its length, attributes, timestamp delta, offset delta, key length, key, value
+length, value and headers. Lengths and deltas are zigzag varints. This module reports no errors. An
+inconsistent batch is left to `minikafka.records.record`, which explains what is wrong.
 """
 
 from minikafka.records.record import FIRST_BYTE, ONE_BYTE, SECOND_BYTE, read_bytes
@@ -10,7 +10,7 @@ from minikafka.records.varint import MalformedRecordError, read_varint
 
 
 def decode_values(body: bytes, count: int) -> list[bytes | None] | None:
-    """The values of the `count` records in a decompressed body; None if they do not fit it."""
+    """Return the values of the `count` records in a decompressed body, or None if malformed."""
     values: list[bytes | None] = []
     short, low, high = ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     at = 0

@@ -1,11 +1,14 @@
-"""Waking a background task that has nothing to do."""
+"""An auto-resetting event that wakes an idle background task."""
 
 import asyncio
 import contextlib
 
 
 class Wakeup:
-    """An event for one waiter that resets itself. A `set` during the waiter's work is not lost."""
+    """An event for one waiter that is cleared after each wait.
+
+    A `set` that happens while the waiter is working is not lost.
+    """
 
     __slots__ = ("_event",)
 
@@ -13,11 +16,11 @@ class Wakeup:
         self._event = asyncio.Event()
 
     def set(self) -> None:
-        """End the current wait, or else the next."""
+        """Wake the waiter now, or at its next `wait` if it is not waiting."""
         self._event.set()
 
     async def wait(self, timeout_s: float | None = None) -> None:
-        """Return after `set`, or after the timeout."""
+        """Wait until `set` is called or the timeout expires."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 await self._event.wait()

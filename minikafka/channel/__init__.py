@@ -1,5 +1,5 @@
-"""A client's connection to a broker: one TCP connection, many requests, answers in order.
+"""A client connection to a broker, with many requests in flight and responses in order.
 
-Whoever owns a channel decides when to connect again (`Backoff`) and what a failure means; a channel
-itself lives once. Followers, controllers and the SDK share this room.
+A channel is never reopened. Its owner decides what a failure means and when to open a new channel
+(see `Backoff`). Followers, controllers and the SDK all use this package.
 """

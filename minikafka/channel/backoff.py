@@ -1,4 +1,4 @@
-"""How long to wait before the next attempt: doubled up to a limit, with jitter (KIP-580)."""
+"""Exponential backoff with an upper limit and jitter (KIP-580)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ _JITTER: Final = 0.2
 
 
 class Backoff:
-    """Counts failed attempts; `reset()` after a success."""
+    """Computes the delays between failed attempts. Call `reset` after a success."""
 
     __slots__ = ("_attempts", "_initial_ms", "_maximum_ms", "_random")
 
@@ -20,12 +20,15 @@ class Backoff:
         self._attempts = 0
 
     def next_delay_s(self) -> float:
-        """Seconds to wait now; never less than a millisecond, which is what timers count in."""
+        """Count a failed attempt, and return the seconds to wait before the next one.
+
+        The delay is at least a millisecond, which is the resolution of timers.
+        """
         delay_ms = min(self._maximum_ms, self._initial_ms * 2.0 ** min(self._attempts, 30))
         self._attempts += 1
         delay_ms *= 1 - _JITTER + 2 * _JITTER * self._random.random()
         return max(0.001, delay_ms / 1000)
 
     def reset(self) -> None:
-        """The last attempt was a success."""
+        """Start again from the initial delay."""
         self._attempts = 0

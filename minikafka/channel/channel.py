@@ -1,9 +1,9 @@
-"""One connection to a broker: requests out in order, answers back in the same order.
+"""One connection to a broker, on which responses arrive in the order of the requests.
 
-`connector` opens one and learns which versions the broker speaks (KIP-511). Then many requests
-may be in flight: a broker answers them one after the other, so an answer belongs to the oldest
-request, and its correlation id must say so. When the oldest is not answered in time, nothing behind
-it will be: the channel closes, and its owner connects again.
+`connector` opens a channel and learns which API versions the broker supports (KIP-511). Many
+requests may then be in flight. Each response belongs to the oldest request, and its correlation id
+must match. If a request times out, the later ones cannot be answered either, so the channel closes
+and its owner opens a new one.
 """
 
 from __future__ import annotations
@@ -31,19 +31,22 @@ from minikafka.protocol.types import Buffer, Message
 R = TypeVar("R", bound=Message)
 
 Deliver = Callable[[Buffer | None, int, ChannelError | None], None]
-"""Called once per request: (frame, where the body begins, None), or (None, 0, what went wrong)."""
+"""A callback that is called once per request, with (frame, offset of the body, None) for a response
+or with (None, 0, error) for a failure.
+"""
 
 _request_head = Struct(">ihhi")
 _HEAD_BEHIND_SIZE: Final = _request_head.size - 4
 _correlation = Struct(">i").unpack_from
 _client_id_length = Struct(">h")
 _CORRELATION_IDS: Final = 1 << 31
-_JOINED_BELOW_BYTES: Final = 4096  # copying is cheaper than handing over several pieces
-_TIMER_SLACK_S: Final = 0.001  # loops fire timers up to a millisecond early
+# Below this size, joining the parts is cheaper than a vectored write.
+_JOINED_BELOW_BYTES: Final = 4096
+_TIMER_SLACK_S: Final = 0.001  # Event loops fire timers up to a millisecond early.
 
 
 class _InFlightRequest:
-    """A request that waits for its answer."""
+    """A request that is waiting for its response."""
 
     __slots__ = ("api_key", "correlation_id", "deadline", "deliver", "header_bytes", "sent_at")
 
@@ -65,7 +68,10 @@ class _InFlightRequest:
 
 
 class Channel(FrameReceiver):
-    """A connection; use `open_channel`. `closed` tells for what reason it is over, if it is."""
+    """A connection to a broker. Create one with `open_channel`.
+
+    `closed` is None while the channel is open, and afterwards holds the reason why it closed.
+    """
 
     _transport: asyncio.Transport
 
@@ -87,15 +93,18 @@ class Channel(FrameReceiver):
         length = len(name) if client_id is not None else -1
         self._client_id = _client_id_length.pack(length) + name
 
-    # --- what the owner calls
+    # --- called by the owner
 
     @property
     def in_flight(self) -> int:
-        """Requests that wait for their answers."""
+        """The number of requests that are waiting for a response."""
         return len(self._in_flight)
 
     def version_of(self, api_key: int, at_most: int | None = None) -> int:
-        """The highest version that both sides speak. Raises UnsupportedApi."""
+        """Return the highest version of an API that both sides support, up to `at_most`.
+
+        Raise UnsupportedApi if there is no such version.
+        """
         version = self._agreed.get((api_key, at_most))
         if version is None:
             version = self._agreed[api_key, at_most] = _highest_common_version(
@@ -106,9 +115,10 @@ class Channel(FrameReceiver):
     async def call(
         self, request: Message, response: type[R], timeout_s: float, *, at_most: int | None = None
     ) -> R:
-        """The answer to a request, decoded. `at_most` bounds the version of the api used.
+        """Send a request and return its decoded response. `at_most` limits the API version.
 
-        Raises ChannelError; an answer that is none closes the channel (ConnectionLost).
+        Raise ChannelError if no response arrives. A malformed response closes the channel and
+        raises ConnectionLost.
         """
         version = self.version_of(request.api_key, at_most)
         return await self.call_version(request, response, version, timeout_s)
@@ -116,7 +126,7 @@ class Channel(FrameReceiver):
     async def call_version(
         self, request: Message, response: type[R], version: int, timeout_s: float
     ) -> R:
-        """As `call`, in a given version that nobody has to have agreed to."""
+        """Send a request like `call`, but in the given version, without negotiation."""
         body, read = encode_parts(request, version), decoder(response, version)
         return await self.call_encoded(request.api_key, version, body, read, timeout_s)
 
@@ -128,12 +138,16 @@ class Channel(FrameReceiver):
         read: Callable[[Buffer, int], tuple[R, int]],
         timeout_s: float,
     ) -> asyncio.Future[R]:
-        """The answer to a request that is encoded already, decoded by `read`; raises as `call`."""
+        """Send an encoded request, and return a future for the response as decoded by `read`.
+
+        The future fails with the same errors as `call`.
+        """
         future: asyncio.Future[R] = self._loop.create_future()
 
         def deliver(frame: Buffer | None, position: int, failure: ChannelError | None) -> None:
             if frame is not None:
-                answer = read(frame, position)[0]  # also for a caller that has been cancelled
+                # The response is decoded even if the caller was cancelled.
+                answer = read(frame, position)[0]
                 if not future.done():
                     future.set_result(answer)
             elif not future.done():
@@ -151,9 +165,10 @@ class Channel(FrameReceiver):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> None:
-        """Send a request whose body is encoded already. `deliver` None: there is no answer to it.
+        """Send an encoded request and pass its outcome to `deliver`.
 
-        Raises the reason, and sends nothing, when the channel is closed.
+        Pass None as `deliver` for a request that gets no response. If the channel is closed, raise
+        the reason and send nothing.
         """
         if self.closed is not None:
             raise self.closed
@@ -175,28 +190,28 @@ class Channel(FrameReceiver):
             if self._timer is None or self._timer.when() > deadline:
                 self._set_timer(deadline)
         if self._transport.is_closing():
-            return  # `connection_lost` is due and fails the request; asyncio warns of such writes
+            # `connection_lost` is about to fail the request, and asyncio would warn about a write.
+            return
         if size < _JOINED_BELOW_BYTES:
             self._transport.write(b"".join((head, tail, *body)))
         else:
             self._transport.writelines([head + tail, *body])
 
     def close(self, reason: str = "closed by us") -> None:
-        """End the connection; requests in flight fail with ConnectionLost. Takes no time."""
+        """Close the connection immediately. Requests in flight fail with ConnectionLost."""
         self._end(ConnectionLost(f"{_host_port(self.address)}: {reason}"))
 
-    # --- what the loop calls
+    # --- called by the event loop
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Called by the loop."""
-        self._transport = transport  # type: ignore[assignment]  # a TCP transport is a Transport
+        # A TCP transport is always a Transport.
+        self._transport = transport  # type: ignore[assignment]
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Called by the loop, once, whoever closed the connection."""
         self._end(_lost(self.address, exc))
 
     def frame_received(self, frame: Buffer) -> None:
-        """An answer: the oldest request's."""
+        """Deliver a response to the oldest request in flight, after checking its correlation id."""
         if self.closed is not None:
             return
         if not self._in_flight or len(frame) < 4:
@@ -209,7 +224,8 @@ class Channel(FrameReceiver):
         position = oldest.header_bytes
         self._in_flight.popleft()
         try:
-            if position == 5 and (len(frame) == 4 or frame[4]):  # tagged fields (KIP-482)
+            # The response header has tagged fields (KIP-482).
+            if position == 5 and (len(frame) == 4 or frame[4]):
                 position = decoder(ResponseHeader, 1)(frame)[1]
             oldest.deliver(frame, position, None)
         except ProtocolError as error:
@@ -220,13 +236,13 @@ class Channel(FrameReceiver):
             self._end(lost)
 
     def receiving_failed(self, reason: MalformedMessage) -> None:
-        """The peer speaks something else: nothing after this can be understood."""
+        """Close the channel, because the peer has sent something that is not the Kafka protocol."""
         self._end(_lost(self.address, reason))
 
-    # --- inside
+    # --- internals
 
     def adopt_versions(self, answer: ApiVersionsResponse) -> None:
-        """Remember what the broker has told about its versions."""
+        """Store the API versions and the features from the broker's ApiVersions response."""
         self._versions = {
             each.api_key: (each.min_version, each.max_version) for each in answer.api_keys
         }
@@ -244,7 +260,10 @@ class Channel(FrameReceiver):
         self._timer = self._loop.call_at(deadline, self._fail_if_overdue)
 
     def _fail_if_overdue(self) -> None:
-        """One timer for all requests: set to the earliest deadline known when it was set."""
+        """Close the channel if a request is overdue, or else set the timer for the next deadline.
+
+        All requests share one timer.
+        """
         self._timer = None
         if not self._in_flight:
             return
@@ -288,7 +307,7 @@ def _highest_common_version(
 
 
 def _headers_for(client_id: bytes, api_key: int, version: int) -> tuple[bytes, int]:
-    """(what follows the correlation id in requests, the bytes of the responses' header)."""
+    """Return the request header bytes after the correlation id, and the response header size."""
     tail = client_id
     if version >= first_flexible(api_key):
         tail += b"\x00"

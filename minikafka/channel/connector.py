@@ -1,4 +1,4 @@
-"""Opens a channel: connects to a broker and agrees on versions (KIP-511)."""
+"""Opens a channel by connecting to a broker and negotiating API versions (KIP-511)."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -28,10 +28,10 @@ async def open_channel(
     software: tuple[str, str] = NODE_SOFTWARE,
     ssl: Any = None,
 ) -> Channel:
-    """Connect and agree on versions, both within `timeout_s`. Raises ConnectFailed.
+    """Connect and negotiate API versions within `timeout_s`, or raise ConnectFailed.
 
-    `software` is the client's name and version as the broker shall know them (KIP-511); `ssl` is an
-    ssl.SSLContext.
+    `software` is the client's name and version, which are reported to the broker (KIP-511). `ssl`
+    is an `ssl.SSLContext`, or None for plaintext.
     """
     address = (host, port)
     return await connect(lambda: Channel(address, client_id), address, timeout_s, software, ssl)
@@ -46,10 +46,14 @@ async def connect(
     *,
     ip: str | None = None,
 ) -> C:
-    """As `open_channel`, for a subclass of Channel; `ip` is one of the host's addresses to use."""
+    """Open a channel like `open_channel`, but create it with `new_channel`.
+
+    If `ip` is given, connect to that address instead of resolving the host name.
+    """
     loop = asyncio.get_running_loop()
     host, port = address
-    name = host.removesuffix(".") if ssl else None  # neither SNI nor certificates have the dot
+    # Neither SNI nor certificates use the trailing dot.
+    name = host.removesuffix(".") if ssl else None
     try:
         with ExitStack() as on_failure:
             async with asyncio.timeout(timeout_s):
@@ -57,7 +61,8 @@ async def connect(
                     new_channel, ip or host, port, ssl=ssl, server_hostname=name
                 )
                 on_failure.callback(channel.close, "not opened")
-                # The first bytes of another protocol, read as a size, must not be allocated.
+                # Limit the first frame, because another protocol's first bytes could be read as a
+                # huge size.
                 channel.frame_max_bytes = _API_VERSIONS_MAX_BYTES
                 await _agree_on_versions(channel, software, timeout_s)
                 channel.frame_max_bytes = FRAME_MAX_BYTES
@@ -88,7 +93,10 @@ async def _agree_on_versions(channel: Channel, software: tuple[str, str], timeou
 async def _api_versions(
     channel: Channel, request: ApiVersionsRequest, version: int, timeout_s: float
 ) -> ApiVersionsResponse:
-    """The answer; a refusal of the version comes in version 0, whatever was asked for (KIP-511)."""
+    """Send ApiVersions and return the response.
+
+    An `UNSUPPORTED_VERSION` response always uses version 0 of the format (KIP-511).
+    """
 
     def read(frame: Buffer, position: int) -> tuple[ApiVersionsResponse, int]:
         refused = int.from_bytes(frame[position : position + 2]) == ErrorCode.UNSUPPORTED_VERSION
@@ -99,11 +107,11 @@ async def _api_versions(
 
 
 class Connector:
-    """Opens one channel at a time, as an attempt that can be cancelled.
+    """Opens one channel at a time, and lets the owner cancel the attempt.
 
-    A machine that has lost its power neither answers nor refuses. Whoever learns from the metadata
-    that it is gone, or back as another process, need not wait for the connection to time out.
-    `open_channel` is called as the function of that name is.
+    A machine that has lost power neither accepts nor refuses connections. An owner that learns from
+    the metadata that the broker is gone or has restarted can cancel instead of waiting for the
+    timeout. The `open_channel` argument replaces the function of the same name.
     """
 
     __slots__ = ("_attempt", "_open_channel", "_reason")
@@ -114,7 +122,7 @@ class Connector:
         self._reason = ""
 
     async def open(self, host: str, port: int, *, client_id: str, timeout_s: float) -> Channel:
-        """Connect and agree on versions. Raises ConnectFailed, also when it is cancelled."""
+        """Connect and negotiate API versions. Raise ConnectFailed on failure or after `cancel`."""
         try:
             async with asyncio.timeout(None) as self._attempt:
                 channel = await self._open_channel(
@@ -124,13 +132,13 @@ class Connector:
             raise ConnectFailed(f"{host}:{port}: {self._reason}") from None
         finally:
             is_wanted, self._attempt = self._attempt is not None, None
-        if not is_wanted:  # cancelled in the moment in which it was open
+        if not is_wanted:  # `cancel` was called just as the channel opened.
             channel.close(self._reason)
             raise ConnectFailed(f"{host}:{port}: {self._reason}")
         return channel
 
     def cancel(self, reason: str) -> None:
-        """End the attempt that is being made; nothing if there is none."""
+        """Cancel the connection attempt in progress, if there is one."""
         if self._attempt is not None:
             self._attempt.reschedule(asyncio.get_running_loop().time())
             self._attempt, self._reason = None, reason

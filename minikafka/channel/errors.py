@@ -1,14 +1,14 @@
-"""Why a request over a channel has no answer.
+"""The errors of a request that received no response on a channel.
 
     Exception
     └── ChannelError
-        ├── ConnectFailed      nobody listens, or not in time, or no Kafka broker
-        ├── ConnectionLost     closed by the peer or by us while the answer was awaited
-        ├── RequestTimedOut    no answer in time; the channel is closed, for what follows waits too
-        └── UnsupportedApi     the broker and we have no version of this api in common
+        ├── ConnectFailed      the connection was refused, timed out, or reached no Kafka broker
+        ├── ConnectionLost     either side closed the connection before the response arrived
+        ├── RequestTimedOut    the response did not arrive in time, so the channel was closed
+        └── UnsupportedApi     the two sides have no version of the API in common
 
-All but the last may succeed when tried again (`retriable`). Whether a lost request has taken effect
-at the broker is unknown.
+All errors except UnsupportedApi are `retriable`. A request without a response may or may not have
+taken effect at the broker.
 """
 
 from __future__ import annotations
@@ -17,15 +17,16 @@ from errno import ECONNREFUSED
 
 
 class ChannelError(Exception):
-    """A request that got no answer."""
+    """The base class of the errors of a request that received no response."""
 
     retriable = True
 
 
 class ConnectFailed(ChannelError):
-    """No connection to the broker came about.
+    """A connection to the broker could not be established.
 
-    `refused`: its machine says that nobody listens there, which a broken network never says.
+    `refused` is True if the broker's machine reported that nothing listens on the port. A network
+    failure never causes that.
     """
 
     def __init__(self, text: str, *, refused: bool = False) -> None:
@@ -34,23 +35,24 @@ class ConnectFailed(ChannelError):
 
 
 class ConnectionLost(ChannelError):
-    """The connection ended before the answer came."""
+    """The connection closed before the response arrived."""
 
 
 class RequestTimedOut(ChannelError):
-    """The answer did not come within the request's timeout."""
+    """The response did not arrive within the request's timeout."""
 
 
 class UnsupportedApi(ChannelError):
-    """The broker lacks the api, or every version of it that we speak."""
+    """The broker does not support the API in any version that this client supports."""
 
     retriable = False
 
 
 def is_refusal(error: OSError) -> bool:
-    """Whether every address of a host has refused the connection.
+    """Return whether every address of a host refused the connection.
 
-    For a host with several addresses loops raise one error without a number, which quotes them all.
+    For a host with several addresses, event loops raise one error without an errno, whose message
+    quotes all the errors.
     """
     if error.errno is not None or isinstance(error, ConnectionRefusedError):
         return error.errno == ECONNREFUSED

@@ -1,7 +1,7 @@
-"""Cuts what a connection receives into frames, without copying large ones.
+"""Splits the bytes of a connection into frames, without copying large frames.
 
-The loop writes into a scratch buffer; a frame that has not arrived in whole gets a buffer of its
-own, into which the rest is received directly. Each frame handed on belongs to who receives it.
+The event loop reads into a scratch buffer. A frame that has arrived only in part gets a separate
+buffer, and the rest is received directly into it. The recipient of a frame may keep it.
 """
 
 from __future__ import annotations
@@ -16,27 +16,28 @@ from minikafka.protocol.types import Buffer
 _unpack_size = Struct(">i").unpack_from
 _PREFIX_BYTES: Final = 4
 _SCRATCH_BYTES: Final = 64 * 1024
-_TLS_ALERT: Final = 0x1503  # record type and major version
+_TLS_ALERT: Final = 0x1503  # The record type and the major version of a TLS alert.
 FRAME_MAX_BYTES: Final = 1 << 30
-"""A larger answer is taken for something that is not Kafka."""
+"""The size limit of a response. A larger size is treated as a sign of another protocol."""
 
 
 class UnexpectedTls(MalformedMessage):
-    """The peer has answered plain text with a TLS alert."""
+    """The peer has responded to a plaintext request with a TLS alert."""
 
 
 def _has_views(buffer: bytearray) -> bool:
     try:
-        buffer.append(buffer.pop())  # resizing is refused while any view of it lives
+        buffer.append(buffer.pop())  # A bytearray cannot be resized while a view of it exists.
     except BufferError:
         return True
     return False
 
 
 class FrameReceiver(asyncio.BufferedProtocol):
-    """The receiving half of a channel; `frame_received` is the other half's.
+    """The receiving half of a channel. A subclass implements `frame_received`.
 
-    With `reuses_buffer`, a large frame's memory is kept for the next one until a small frame comes.
+    With `reuses_buffer`, the memory of a large frame is reused for the next one, until a small
+    frame arrives.
     """
 
     def __init__(self) -> None:
@@ -44,18 +45,19 @@ class FrameReceiver(asyncio.BufferedProtocol):
         self.reuses_buffer = False
         self._spare: bytearray | None = None
         self._scratch = memoryview(bytearray(_SCRATCH_BYTES))
-        self._part = 0  # bytes of an unfinished size prefix at the start of the scratch
+        # The number of bytes of an incomplete size prefix at the start of the scratch buffer.
+        self._part = 0
         self._own: memoryview | None = None
         self._filled = 0
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Called by the loop: where to read to."""
+        """Return the buffer into which the event loop should read."""
         if self._own is not None:
             return self._own[self._filled :]
         return self._scratch[self._part :]
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Called by the loop: `nbytes` are where `get_buffer` said."""
+        """Process `nbytes` new bytes in the buffer, and deliver every frame that is complete."""
         own = self._own
         if own is not None:
             self._filled += nbytes
@@ -94,9 +96,9 @@ class FrameReceiver(asyncio.BufferedProtocol):
         return memoryview(buffer)[:size]
 
     def frame_received(self, frame: Buffer) -> None:
-        """One whole frame, without its size; the receiver may keep it."""
+        """Handle one complete frame, without its size prefix. The frame may be kept."""
         raise NotImplementedError
 
     def receiving_failed(self, reason: MalformedMessage) -> None:
-        """What arrives are no frames."""
+        """Handle received bytes that are not a valid frame."""
         raise NotImplementedError

@@ -15,11 +15,12 @@ _SASL_APIS: Final = frozenset({ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
 
 
 class SaslChannel(Channel):
-    """Calls `on_session_end` when a request is submitted after the session should be renewed. From
-    then until `begin_session` only SASL requests are sent and the others wait, in order.
+    """A channel that holds requests back while its SASL session is renewed.
 
-    `on_session_end` gets the seconds that requests sent before may still take: the broker answers
-    those first.
+    The first request after the renewal is due calls `on_session_end`. From then until
+    `begin_session`, only SASL requests are sent, and the other requests wait in order.
+    `on_session_end` receives the seconds that earlier requests may still take, because the broker
+    answers those first.
     """
 
     def __init__(self, address: tuple[str, int], client_id: str | None) -> None:
@@ -30,11 +31,11 @@ class SaslChannel(Channel):
 
     @property
     def in_flight(self) -> int:
-        """Requests that wait for their answers, or for the session to be renewed."""
+        """The number of requests that are waiting for a response or for the session's renewal."""
         return len(self._in_flight) + len(self._held)
 
     def begin_session(self, renew_after_s: float) -> None:
-        """Authentication has succeeded: send the requests that waited for it."""
+        """Start a session after successful authentication, and send the requests that were held."""
         self._renew_at = self._loop.time() + renew_after_s
         held, self._held = self._held, []
         for request in held:
@@ -48,7 +49,6 @@ class SaslChannel(Channel):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> None:
-        """As `Channel.submit`."""
         if not self._hold(api_key, version, body, timeout_s, deliver):
             Channel.submit(self, api_key, version, body, timeout_s, deliver)
 
@@ -60,7 +60,7 @@ class SaslChannel(Channel):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> bool:
-        """Keep the request for the next session, if it has to wait for that."""
+        """Hold a request back if the session must be renewed first, and return True if so."""
         if (
             self.on_session_end is None
             or self._loop.time() < self._renew_at
@@ -75,7 +75,8 @@ class SaslChannel(Channel):
         return True
 
     def _end(self, reason: ChannelError) -> None:
-        self.on_session_end = None  # it knows this channel
+        # The callback refers to this channel, so clearing it breaks a reference cycle.
+        self.on_session_end = None
         held, self._held = self._held, []
         super()._end(reason)
         for *_, deliver in held:

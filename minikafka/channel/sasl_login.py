@@ -1,4 +1,4 @@
-"""Runs a SASL exchange on a channel (KIP-152), at its start and to renew its session (KIP-368)."""
+"""Authenticates a new channel with SASL (KIP-152), or renews its session (KIP-368)."""
 
 from math import inf
 from typing import Final
@@ -15,15 +15,15 @@ from minikafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, Sas
 
 _RENEWED_AFTER_SHARE: Final = 0.85
 _MIN_SESSION_S: Final = 1.0
-"""Brokers refuse to re-authenticate a connection more often."""
+"""The minimum time between authentications. Brokers reject more frequent re-authentication."""
 
 
 class SaslNotOffered(AuthenticationFailed):
-    """The listener takes no logins."""
+    """The listener does not use SASL."""
 
 
 class MechanismNotEnabled(AuthenticationFailed):
-    """The listener takes logins by other mechanisms: those in `enabled`."""
+    """The listener does not offer the requested mechanism. `enabled` names those that it offers."""
 
     def __init__(self, mechanism: str, enabled: list[str]) -> None:
         self.enabled = ", ".join(sorted(enabled))
@@ -31,14 +31,14 @@ class MechanismNotEnabled(AuthenticationFailed):
 
 
 class CredentialsRejected(AuthenticationFailed):
-    """The text is the broker's."""
+    """The broker rejected the credentials. The message is the broker's."""
 
 
 async def log_in(channel: Channel, mechanism: str, exchange: Exchange, timeout_s: float) -> float:
-    """Return the seconds after which to log in again, which may be infinite.
+    """Authenticate a channel, and return the seconds until it must authenticate again.
 
-    `timeout_s` applies to each step. Raises AuthenticationFailed, or another ChannelError when the
-    exchange was interrupted.
+    The result may be infinite. `timeout_s` applies to each step. Raise AuthenticationFailed if
+    authentication is rejected, and another ChannelError if it is interrupted.
     """
     try:
         await _handshake(channel, mechanism, timeout_s)
@@ -61,7 +61,7 @@ async def _handshake(channel: Channel, mechanism: str, timeout_s: float) -> None
 
 
 async def _run(exchange: Exchange, channel: Channel, timeout_s: float) -> int:
-    """Return the session's lifetime in ms, 0 if it has no end."""
+    """Run the SASL exchange, and return the session lifetime in milliseconds (0 if unlimited)."""
     message = next(exchange)
     while True:
         request = SaslAuthenticateRequest(auth_bytes=message)

@@ -1,7 +1,7 @@
-"""The client's side of PLAIN, SCRAM and OAUTHBEARER, without I/O.
+"""The client side of the PLAIN, SCRAM and OAUTHBEARER mechanisms, without I/O.
 
-An exchange is a generator: it yields each message and is sent the broker's reply. It raises
-AuthenticationFailed if the broker's part is wrong.
+An exchange is a generator that yields each client message and receives the broker's reply. It
+raises AuthenticationFailed if a reply is invalid.
 """
 
 import hmac
@@ -16,17 +16,19 @@ from minikafka.runtime.entropy import new_nonce
 Exchange: TypeAlias = Generator[bytes, bytes, None]
 
 _ITERATIONS: Final = range(MIN_ITERATIONS, 65_537)
-"""Fewer would weaken the password; more would stall the event loop. Kafka allows up to 16,384."""
+"""The accepted SCRAM iteration counts. Fewer would weaken the password, and more would block the
+event loop. Kafka allows up to 16,384.
+"""
 
 
 class AuthenticationFailed(ChannelError):
-    """A login has come to its end, and one side does not believe the other."""
+    """SASL authentication failed, because one side rejected the other."""
 
     retriable = False
 
 
 def password_exchanges(mechanism: str, username: str, password: str) -> Callable[[], Exchange]:
-    """What makes the exchange of each login of this user, by PLAIN or SCRAM."""
+    """Return a function that creates a new PLAIN or SCRAM exchange for this user."""
     if mechanism not in SCRAM_BY_NAME:
         return lambda: plain(username, password)
     scram = Scram(mechanism, username, password)
@@ -34,22 +36,26 @@ def password_exchanges(mechanism: str, username: str, password: str) -> Callable
 
 
 def plain(username: str, password: str) -> Exchange:
-    """RFC 4616."""
+    """Run a PLAIN exchange (RFC 4616)."""
     yield f"\0{username}\0{password}".encode()
 
 
 def oauth_bearer(token: str, extensions: Mapping[str, str]) -> Exchange:
-    """RFC 7628, with the extensions of KIP-342."""
+    """Run an OAUTHBEARER exchange (RFC 7628) with the extensions of KIP-342."""
     pairs = [("auth", f"Bearer {token}"), *extensions.items()]
     fields = "".join(f"{name}={value}\x01" for name, value in pairs)
     challenge = yield f"n,,\x01{fields}\x01".encode()
     if challenge:
-        yield b"\x01"  # acknowledges the error, which the broker then reports with its code
+        # This acknowledges the error, which the broker then reports with an error code.
+        yield b"\x01"
         raise AuthenticationFailed(f"the token was rejected: {challenge.decode(errors='replace')}")
 
 
 class Scram:
-    """RFC 5802 without channel binding. Keeps the salted password, which is slow to derive."""
+    """A SCRAM client (RFC 5802) without channel binding.
+
+    It caches the salted password, which is slow to derive.
+    """
 
     def __init__(self, mechanism: str, username: str, password: str) -> None:
         self._mechanism = SCRAM_BY_NAME[mechanism]
@@ -58,7 +64,11 @@ class Scram:
         self._salted: dict[tuple[bytes, int], bytes] = {}
 
     def exchange(self, nonce: str, *, is_token: bool = False) -> Exchange:
-        """`nonce` must be unpredictable and without commas. `is_token`: of delegation (KIP-48)."""
+        """Run one SCRAM exchange.
+
+        `nonce` must be unpredictable and must not contain commas. Set `is_token` to authenticate
+        with a delegation token (KIP-48).
+        """
         mechanism = self._mechanism
         client_first = f"n={self._name},r={nonce}{',tokenauth=true' * is_token}".encode()
         server_first = yield b"n,," + client_first
@@ -82,7 +92,7 @@ class Scram:
 
 
 def _parse_challenge(message: bytes) -> tuple[bytes, bytes, int]:
-    """(nonce, salt, iterations)."""
+    """Return the nonce, the salt and the iteration count from the broker's first message."""
     fields = {field[:2]: field[2:] for field in message.split(b",")}
     try:
         nonce, salt, iterations = fields[b"r="], b64decode(fields[b"s="]), int(fields[b"i="])

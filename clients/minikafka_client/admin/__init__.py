@@ -1,4 +1,4 @@
-"""The admin client, one module for each kind of resource. See docs/client/admin.md."""
+"""The admin client, with one module for each kind of resource. See docs/client/admin.md."""
 
 from minikafka_client.admin.acls import (
     Acl,

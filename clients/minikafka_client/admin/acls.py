@@ -1,4 +1,4 @@
-"""Access control lists, for the admin client (KIP-140, KIP-290)."""
+"""The admin client's methods for access control lists (KIP-140, KIP-290)."""
 
 from __future__ import annotations
 
@@ -33,9 +33,17 @@ __all__ = [
 
 
 class Acl(NamedTuple):
-    """Allows or denies a principal (`User:alice`) an operation on resources, from a host's address.
+    """A rule that allows or denies a principal an operation on some resources.
 
-    `*` stands for every name or host, `User:*` for everybody. The cluster is `kafka-cluster`.
+    Attributes:
+        resource_type: The kind of resource, such as `AclResourceType.TOPIC`.
+        resource_name: The name or prefix of the resources, or `*` for all. The name of the cluster
+            resource is `kafka-cluster`.
+        principal: The user, such as `User:alice`. `User:*` matches every user.
+        operation: The operation that is allowed or denied.
+        permission: Whether the rule allows (the default) or denies the operation.
+        host: The client IP address that the rule applies to. The default `*` matches all.
+        pattern_type: Whether `resource_name` is a literal name (the default) or a prefix.
     """
 
     resource_type: AclResourceType
@@ -48,8 +56,17 @@ class Acl(NamedTuple):
 
 
 class AclFilter(NamedTuple):
-    """Selects ACLs by what they say; None and ANY match all. With `PatternType.MATCH` it selects
-    those that apply to `resource_name`, also by a prefix or `*`.
+    """A filter that selects ACLs. A field that is None or `ANY`, the default, matches every ACL.
+
+    Attributes:
+        resource_type: The kind of resource.
+        resource_name: The resource name, as it is written in the ACL.
+        principal: The user, such as `User:alice`.
+        operation: The operation that the ACL allows or denies.
+        permission: Whether to select allowing or denying ACLs.
+        host: The client address, as it is written in the ACL.
+        pattern_type: The pattern type of the ACL. `PatternType.MATCH` instead selects all ACLs that
+            apply to `resource_name`, including prefixed and wildcard ACLs.
     """
 
     resource_type: AclResourceType = AclResourceType.ANY
@@ -65,10 +82,23 @@ _EVERY_ACL: Final = AclFilter()
 
 
 class AclAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError (SECURITY_DISABLED: no authorizer), Timeout."""
+    """The ACL methods of `Admin`."""
 
     async def create_acls(self, acls: Iterable[Acl], *, timeout_ms: float | None = None) -> None:
-        """Add those that do not exist. Raises for the first that is refused; others may be made."""
+        """Create ACLs. An ACL that already exists is left unchanged.
+
+        Args:
+            acls: The ACLs to create.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected an ACL. The error describes the first rejected ACL, and
+                the others may have been created. The code is `SECURITY_DISABLED` if the cluster has
+                no authorizer.
+            ConfigError: A `resource_type` is not an `AclResourceType`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         wanted = list(acls)
         creations = [
             AclCreation(
@@ -96,7 +126,24 @@ class AclAdmin(AdminCalls):
     async def describe_acls(
         self, matching: AclFilter = _EVERY_ACL, *, timeout_ms: float | None = None
     ) -> list[Acl]:
-        """The ACLs that one broker knows, sorted; it may be a moment behind a change."""
+        """List the ACLs that match a filter.
+
+        Any broker may answer, so a very recent change can be missing from the result.
+
+        Args:
+            matching: The filter. By default all ACLs are returned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The matching ACLs, sorted.
+
+        Raises:
+            BrokerError: The broker rejected the request. The code is `SECURITY_DISABLED` if the
+                cluster has no authorizer.
+            ConfigError: The filter's `resource_type` is not an `AclResourceType`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: DescribeAclsResponse) -> list[Acl]:
             check(answer.error_code, "ACLs", answer.error_message)
@@ -108,7 +155,23 @@ class AclAdmin(AdminCalls):
     async def delete_acls(
         self, filters: Iterable[AclFilter | Acl], *, timeout_ms: float | None = None
     ) -> list[Acl]:
-        """Delete what matches any filter, and return it sorted. An `Acl` matches itself."""
+        """Delete the ACLs that match any of the filters.
+
+        Args:
+            filters: The filters. An `Acl` matches exactly that ACL. Note that an `AclFilter()`
+                without arguments matches every ACL.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The deleted ACLs, sorted.
+
+        Raises:
+            BrokerError: The broker rejected the request. The code is `SECURITY_DISABLED` if the
+                cluster has no authorizer.
+            ConfigError: A `resource_type` is not an `AclResourceType`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: DeleteAclsResponse) -> list[Acl]:
             deleted = set()
@@ -125,7 +188,11 @@ class AclAdmin(AdminCalls):
 
 
 def _resource_type(acl: Acl | AclFilter) -> AclResourceType:
-    """The `ResourceType` of configs has other numbers: its GROUP would be no group here."""
+    """Return the ACL's resource type, or raise ConfigError if it is not an `AclResourceType`.
+
+    The `ResourceType` enum for configs uses different numbers, so passing it by mistake would
+    select the wrong kind of resource.
+    """
     given: object = acl.resource_type
     if not isinstance(given, AclResourceType):
         raise ConfigError(f"the resource type of an ACL is an AclResourceType, not {given!r}")

@@ -1,4 +1,4 @@
-"""What every call of the admin client is made of: a deadline, a broker to ask, another attempt."""
+"""Request routing, deadlines and retries that all methods of the admin client share."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class AdminCalls:
-    """What the parts of `Admin` inherit."""
+    """The base class of the mixins that make up `Admin`."""
 
     _cluster: Cluster
 
@@ -35,10 +35,12 @@ class AdminCalls:
         node: int | None = None,
         leader_of: TopicPartition | None = None,
     ) -> T:
-        """What `read` makes of the answer of `node`, a partition's leader, or any broker.
+        """Send a request and return `read(response)`.
 
-        Asks again after retriable errors, also those that `read` raises. With ZooKeeper a broker
-        does not forward requests to the controller: after NOT_CONTROLLER that is asked itself.
+        The request goes to `node`, to the leader of the partition `leader_of`, or else to any
+        broker. It is retried after retriable errors, including those that `read` raises. Brokers in
+        ZooKeeper mode do not forward requests, so after `NOT_CONTROLLER` the request is sent
+        directly to the controller.
         """
         needs_controller = False
 
@@ -78,7 +80,9 @@ class AdminCalls:
         error_of: Callable[[R], int],
         timeout_ms: float | None,
     ) -> R:
-        """The answer of a group's coordinator; again after retriable errors."""
+        """Send a request to a group's coordinator, retry on retriable errors, and return the
+        response.
+        """
         deadline = self._deadline(timeout_ms)
         coordinator = GroupCoordinator(self._cluster, group_id)
 
@@ -98,11 +102,11 @@ class AdminCalls:
         return self._cluster.remaining(deadline)
 
     def _broker_ms(self, deadline: float) -> int:
-        """How long the broker may take."""
+        """Return the milliseconds until `deadline`, for the timeout field of a request."""
         return max(1, int(self._remaining(deadline) * 1000))
 
 
 def check(code: int, where: str, message: str | None = None) -> None:
-    """Raises BrokerError for a code."""
+    """Raise BrokerError unless `code` is `NONE`. `where` names the affected resource."""
     if code:
         raise BrokerError(code, where, message)

@@ -1,11 +1,7 @@
-"""The admin client: topics, partitions, configs, records, offsets, groups, transactions, security.
+"""The admin client, which manages topics, configs, groups, transactions and security.
 
-    async with Admin("localhost:9092") as admin:
-        await admin.create_topic(NewTopic("orders", partitions=12))
-
-Every call tries again after retriable errors until its timeout, `api_timeout_ms` unless it is given
-its own. What the broker refuses is raised as BrokerError. A call after a lost answer may be told
-that its work is done already (TOPIC_ALREADY_EXISTS): the first attempt was carried out.
+async with Admin("localhost:9092") as admin:
+    await admin.create_topic(NewTopic("orders", partitions=12))
 """
 
 from __future__ import annotations
@@ -47,7 +43,24 @@ class Admin(
     AclAdmin,
     UserAdmin,
 ):
-    """An admin client; use it as an async context manager. Durations are in ms."""
+    """A client that inspects and manages a cluster. Use it as an async context manager.
+
+    Every method retries after retriable errors until its `timeout_ms` expires. If a response is
+    lost, the retry may find that the first attempt succeeded and fail with an error such as
+    `TOPIC_ALREADY_EXISTS`.
+
+    Besides the exceptions that it lists, every method that sends a request raises Closed if the
+    client is not running, and AuthenticationError if a new connection fails to authenticate.
+
+    Args:
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
+        **options: The connection, security and timeout options in `CallOptions`. The admin client
+            never creates topics implicitly, so `allow_auto_create_topics` is ignored.
+
+    Raises:
+        ConfigError: An option is unknown or has an invalid value.
+    """
 
     @accepts_aliases("admin")
     def __init__(self, bootstrap: str | Iterable[str], **options: Unpack[CallOptions]) -> None:
@@ -64,7 +77,12 @@ class Admin(
         await self.close()
 
     async def start(self) -> None:
-        """Connect, within `connect_timeout_ms`. Raises Timeout, AuthenticationError."""
+        """Connect to the cluster. Do nothing if the client is already running.
+
+        Raises:
+            Timeout: No broker responded within `connect_timeout_ms`.
+            AuthenticationError: The TLS handshake or SASL authentication failed.
+        """
         if not self._closed:
             return
         self._cluster = Cluster(self._config, self._metrics)
@@ -76,11 +94,14 @@ class Admin(
         self._closed = False
 
     async def close(self) -> None:
-        """Disconnect; takes no time."""
+        """Close all connections immediately, without waiting for pending responses."""
         if not self._closed:
             self._closed = True
             await self._cluster.close()
 
     def metrics(self) -> dict[str, float]:
-        """Counters and latencies (ms) by name; see docs/client/observability.md."""
+        """Return the client's metrics by name, with latencies in milliseconds.
+
+        The metrics are listed in docs/client/observability.md.
+        """
         return self._metrics.snapshot()

@@ -1,4 +1,4 @@
-"""The cluster itself, for the admin client: brokers, disks, quorum, features."""
+"""The admin client's methods for brokers, log directories, the metadata quorum and features."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _UPGRADE, _SAFE_DOWNGRADE = 1, 2
 
 
 class ClusterAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The cluster methods of `Admin`."""
 
     async def describe_cluster(
         self,
@@ -49,9 +49,20 @@ class ClusterAdmin(AdminCalls):
         node_id: int | None = None,
         timeout_ms: float | None = None,
     ) -> ClusterDescription:
-        """The cluster's id and its brokers, with `include_fenced` those that are down as well.
+        """Describe the cluster and its brokers.
 
-        Any broker tells them, or `node_id`.
+        Args:
+            include_fenced: Whether to include fenced brokers, which are registered but down.
+            node_id: The broker to query. By default any broker is used.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The cluster id, the controller id and the brokers.
+
+        Raises:
+            BrokerError: The broker rejected the request, or is too old for `include_fenced`.
+            Timeout: The call did not finish within `timeout_ms`.
         """
 
         def read(answer: DescribeClusterResponse) -> ClusterDescription:
@@ -70,13 +81,23 @@ class ClusterAdmin(AdminCalls):
         except BrokerError as error:
             if include_fenced or error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise
-        # Before Kafka 2.8 (KIP-700).
+        # Brokers before Kafka 2.8 lack DescribeCluster (KIP-700), so fall back to Metadata.
         return await self._ask(
             MetadataRequest(), MetadataResponse, _described, deadline, node=node_id
         )
 
     async def unregister_broker(self, node_id: int, *, timeout_ms: float | None = None) -> None:
-        """Let the cluster forget a broker that is gone for good."""
+        """Remove the registration of a broker that has been shut down permanently.
+
+        Args:
+            node_id: The id of the broker.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: unregister_broker.UnregisterBrokerResponse) -> None:
             check(answer.error_code, f"broker {node_id}", answer.error_message)
@@ -88,7 +109,20 @@ class ClusterAdmin(AdminCalls):
     async def describe_log_dirs(
         self, node_id: int, *, timeout_ms: float | None = None
     ) -> list[LogDirDescription]:
-        """A broker's log directories and what they hold."""
+        """Describe a broker's log directories and the replicas in them.
+
+        Args:
+            node_id: The id of the broker.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            One description for each log directory. A failed directory has an `error_code`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: describe_log_dirs.DescribeLogDirsResponse) -> list[LogDirDescription]:
             check(answer.error_code, f"broker {node_id}")
@@ -110,7 +144,20 @@ class ClusterAdmin(AdminCalls):
     async def describe_quorum(
         self, *, node_id: int | None = None, timeout_ms: float | None = None
     ) -> QuorumDescription:
-        """The leader, voters and observers of the metadata log, through any broker or `node_id`."""
+        """Describe the Raft quorum that replicates the metadata log.
+
+        Args:
+            node_id: The broker to send the request to. By default any broker is used.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The leader, the voters and the observers.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: describe_quorum.DescribeQuorumResponse) -> QuorumDescription:
             check(answer.error_code, "quorum", answer.error_message)
@@ -140,9 +187,18 @@ class ClusterAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Let a controller vote that runs as an observer (KIP-853).
+        """Promote a controller that is running as an observer to a voter (KIP-853).
 
-        `listeners` has host and port of its controller listeners, by their names.
+        Args:
+            node_id: The id of the controller.
+            directory_id: The id of its metadata directory, as reported by `describe_quorum`.
+            listeners: The `(host, port)` of each of its controller listeners, by listener name.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         request = add_raft_voter.AddRaftVoterRequest(
@@ -164,7 +220,18 @@ class ClusterAdmin(AdminCalls):
     async def remove_raft_voter(
         self, node_id: int, directory_id: UUID, *, timeout_ms: float | None = None
     ) -> None:
-        """Take a voter out of the quorum (KIP-853); `describe_quorum` has its directory id."""
+        """Remove a voter from the metadata quorum (KIP-853).
+
+        Args:
+            node_id: The id of the voter.
+            directory_id: The id of its metadata directory, as reported by `describe_quorum`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         request = remove_raft_voter.RemoveRaftVoterRequest(
             cluster_id=None, voter_id=node_id, voter_directory_id=directory_id
         )
@@ -180,7 +247,19 @@ class ClusterAdmin(AdminCalls):
     async def describe_features(
         self, *, timeout_ms: float | None = None
     ) -> dict[str, FeatureLevels]:
-        """The features that the brokers support, and the levels that are in force."""
+        """Describe the features that a broker supports, such as `metadata.version`.
+
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The supported and the finalized levels, by feature name.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: ApiVersionsResponse) -> dict[str, FeatureLevels]:
             check(answer.error_code, "ApiVersions")
@@ -203,7 +282,19 @@ class ClusterAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: float | None = None,
     ) -> None:
-        """Put features in force at other levels; level 0 takes one out."""
+        """Change the finalized levels of features.
+
+        Args:
+            levels: The new level, by feature name. Level 0 disables a feature.
+            downgrade: Whether to request a safe downgrade instead of an upgrade.
+            validate_only: Whether to check the request without changing anything.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
 
         def request(version: int) -> update_features.UpdateFeaturesRequest:

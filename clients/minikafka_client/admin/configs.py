@@ -1,4 +1,4 @@
-"""Configs and client quotas, for the admin client."""
+"""The admin client's methods for configs and client quotas."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _EXACT, _DEFAULT = 0, 1
 
 
 class ConfigAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The config and quota methods of `Admin`."""
 
     async def describe_configs(
         self,
@@ -49,7 +49,24 @@ class ConfigAdmin(AdminCalls):
         keys: Iterable[str] | None = None,
         timeout_ms: float | None = None,
     ) -> dict[str, ConfigEntry]:
-        """The configs of a topic, a broker (`name` is its id) or a group, by their names."""
+        """Describe the configs of a topic, a broker, a group or another resource.
+
+        Args:
+            kind: The type of the resource, such as `ResourceType.TOPIC`.
+            name: The name of the resource. For a broker, pass its node id, or an empty string for
+                the cluster-wide defaults.
+            keys: The names of the configs to describe. By default all are described.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The configs by name.
+
+        Raises:
+            ConfigError: `kind` is not a `ResourceType`, or a broker's `name` is not a node id.
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline, node = self._deadline(timeout_ms), _broker_of(kind, str(name))
         return await self._describe_configs(kind, str(name), keys, deadline, node)
 
@@ -61,7 +78,7 @@ class ConfigAdmin(AdminCalls):
         deadline: float,
         node: int | None,
     ) -> dict[str, ConfigEntry]:
-        """As one broker sees them; None: any."""
+        """Return a resource's configs as reported by broker `node`, or by any broker if None."""
         resource = DescribeConfigsResource(
             resource_type=kind,
             resource_name=name,
@@ -89,7 +106,23 @@ class ConfigAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: float | None = None,
     ) -> None:
-        """Change some configs: a value sets, None goes back to the default."""
+        """Change some configs of a resource and leave the others unchanged.
+
+        Args:
+            kind: The type of the resource, such as `ResourceType.TOPIC`.
+            name: The name of the resource. For a broker, pass its node id, or an empty string for
+                the cluster-wide defaults.
+            changes: The change for each config name. A value sets the config, and None restores its
+                default. A pair such as `(ConfigOperation.APPEND, "compact")` edits a list.
+            validate_only: Whether to check the request without changing anything.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            ConfigError: `kind` is not a `ResourceType`, or a broker's `name` is not a node id.
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         configs = []
         for key, change in changes.items():
             operation, value = change if isinstance(change, tuple) else (None, change)
@@ -114,7 +147,21 @@ class ConfigAdmin(AdminCalls):
     async def list_config_resources(
         self, *kinds: ResourceType, timeout_ms: float | None = None
     ) -> list[tuple[ResourceType, str]]:
-        """What has configs, of some kinds only if there are given (KIP-1142)."""
+        """List the resources that have configs (KIP-1142).
+
+        Args:
+            *kinds: The resource types to list. By default all types are listed.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            Sorted pairs of resource type and name.
+
+        Raises:
+            BrokerError: The broker rejected the request. The code is `UNSUPPORTED_VERSION` if the
+                broker is too old to list the requested types.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(
             answer: list_config_resources.ListConfigResourcesResponse,
@@ -137,9 +184,21 @@ class ConfigAdmin(AdminCalls):
     async def describe_client_quotas(
         self, entity: Mapping[str, str | None] | None = None, *, timeout_ms: float | None = None
     ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
-        """Pairs of an entity and its quotas: of all entities, or of those that one describes.
+        """Describe the quotas of users, client ids or IP addresses.
 
-        An entity is like `{"user": "alice", "client-id": None}`; None stands for the default.
+        Args:
+            entity: A filter such as `{"user": "alice", "client-id": None}`, in which None selects
+                the default entity of that type. Entities with additional components match too. By
+                default all entities are described.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            Pairs of an entity and its quota values by name.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         components = [
             describe_client_quotas.ComponentData(
@@ -174,7 +233,21 @@ class ConfigAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: float | None = None,
     ) -> None:
-        """Change quotas of an entity (as in `describe_client_quotas`); None removes one."""
+        """Set or remove quotas of one entity.
+
+        Args:
+            entity: The entity, such as `{"user": "alice", "client-id": None}`. None selects the
+                default entity of that type.
+            changes: The new value for each quota, such as `{"producer_byte_rate": 1e6}`. None
+                removes a quota.
+            validate_only: Whether to check the request without changing anything.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         entry = alter_client_quotas.AlterClientQuotasRequestEntryData(
             entity=[
                 alter_client_quotas.EntityData(entity_type=kind, entity_name=name)
@@ -198,7 +271,7 @@ class ConfigAdmin(AdminCalls):
 
 
 def _broker_of(kind: ResourceType, name: str) -> int | None:
-    """The broker that must be asked about a resource; None: any."""
+    """Return the broker that must handle requests for a resource, or None if any broker can."""
     if not isinstance(kind, ResourceType):
         raise ConfigError(f"the kind of resource is {kind!r}: pass one such as ResourceType.TOPIC")
     if kind not in _BROKER_RESOURCES or not name:

@@ -1,4 +1,4 @@
-"""Groups, for the admin client: who is in them, what they have committed, and changing that."""
+"""The admin client's methods for consumer groups, their members and their committed offsets."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
@@ -35,7 +35,14 @@ _DEAD: Final = "Dead"
 
 
 class GroupListing(NamedTuple):
-    """A group as brokers list it; type `classic`, `consumer`, `share` or `streams`."""
+    """A group in the result of `Admin.list_groups`.
+
+    Attributes:
+        group_id: The id of the group.
+        protocol_type: The protocol that the members use, such as `consumer` or `connect`.
+        state: The state of the group, such as `Stable` or `Empty`.
+        group_type: `classic`, `consumer`, `share` or `streams`. Old brokers leave it empty.
+    """
 
     group_id: str
     protocol_type: str
@@ -44,7 +51,16 @@ class GroupListing(NamedTuple):
 
 
 class MemberDescription(NamedTuple):
-    """A member of a group and the partitions that it was given."""
+    """A member of a consumer group.
+
+    Attributes:
+        member_id: The id of the member within the group.
+        instance_id: The `group_instance_id` of a static member, otherwise None.
+        client_id: The `client_id` of the consumer.
+        client_host: The address that the consumer connected from.
+        assignment: The member's partitions. The list is empty for a classic group that is not
+            stable or whose members are not consumers.
+    """
 
     member_id: str
     instance_id: str | None
@@ -54,8 +70,15 @@ class MemberDescription(NamedTuple):
 
 
 class GroupDescription(NamedTuple):
-    """A classic group, or a consumer group of KIP-848; `protocol` is its assignor's name, in a
-    classic group while it is stable."""
+    """A classic group or a KIP-848 consumer group.
+
+    Attributes:
+        group_id: The id of the group.
+        state: The state of the group, such as `Stable` or `Empty`.
+        protocol_type: The protocol that the members use, such as `consumer` or `connect`.
+        protocol: The name of the assignor. A classic group reports it only while it is stable.
+        members: The current members.
+    """
 
     group_id: str
     state: str
@@ -65,8 +88,13 @@ class GroupDescription(NamedTuple):
 
 
 class PartitionLag(NamedTuple):
-    """`lag` counts the offsets up to the high watermark `end_offset` that a group has yet to read:
-    from `committed`, or from the start of the log if that is later or nothing is committed.
+    """How far a group is behind in one partition.
+
+    Attributes:
+        committed: The group's committed offset, or None if there is none.
+        end_offset: The partition's high watermark.
+        lag: The number of offsets from `committed` to `end_offset`. Counting begins at the log
+            start offset if that is higher or if nothing is committed.
     """
 
     committed: int | None
@@ -75,7 +103,7 @@ class PartitionLag(NamedTuple):
 
 
 class GroupAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The consumer group methods of `Admin`."""
 
     async def list_groups(
         self,
@@ -84,7 +112,21 @@ class GroupAdmin(AdminCalls):
         node_id: int | None = None,
         timeout_ms: float | None = None,
     ) -> list[GroupListing]:
-        """The groups of all brokers or of one, of some states only if there are given."""
+        """List the groups of all types.
+
+        Args:
+            states: The states to list, such as `["Stable"]`. By default all groups are listed.
+            node_id: The only broker to query. By default every broker is queried.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The groups, sorted by id.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         cluster = self._cluster
         await cluster.refresh([], cluster.remaining(deadline))
@@ -97,7 +139,21 @@ class GroupAdmin(AdminCalls):
     async def describe_group(
         self, group_id: str, *, timeout_ms: float | None = None
     ) -> GroupDescription:
-        """A group and its members, whichever protocol they speak."""
+        """Describe a classic group or a KIP-848 consumer group.
+
+        Args:
+            group_id: The id of the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The group's state and members.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `GROUP_ID_NOT_FOUND` if the group
+                does not exist or is a share group or a streams group.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         try:
             return await self._describe_classic_group(group_id, timeout_ms)
@@ -120,9 +176,10 @@ class GroupAdmin(AdminCalls):
             timeout_ms,
         )
         (group,) = answer.groups
-        if group.group_state == _DEAD:  # what brokers before Kafka 4.0 say instead (KIP-1043)
+        # Brokers before Kafka 4.0 report an unknown group as Dead (KIP-1043).
+        if group.group_state == _DEAD:
             raise BrokerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {group_id}")
-        # Other protocols, such as Kafka Connect's, assign other things than partitions.
+        # Other protocols, such as Kafka Connect's, do not assign partitions.
         has_assignments = (group.group_state, group.protocol_type) == (_STABLE, _CONSUMER)
         return GroupDescription(
             group.group_id,
@@ -135,7 +192,7 @@ class GroupAdmin(AdminCalls):
     async def _describe_consumer_group(
         self, group_id: str, timeout_ms: float | None
     ) -> GroupDescription | None:
-        """None when there is no such group, or when the broker knows no such groups."""
+        """Describe a KIP-848 group. Return None if the group or the protocol does not exist."""
         try:
             answer = await self._coordinated(
                 group_id,
@@ -158,7 +215,18 @@ class GroupAdmin(AdminCalls):
         )
 
     async def delete_group(self, group_id: str, *, timeout_ms: float | None = None) -> None:
-        """Delete a group without members, and its offsets."""
+        """Delete an empty group of any type, together with its offsets.
+
+        Args:
+            group_id: The id of the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `NON_EMPTY_GROUP` or
+                `GROUP_ID_NOT_FOUND`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         await self._coordinated(
             group_id,
             DeleteGroupsRequest(groups_names=[group_id]),
@@ -175,9 +243,21 @@ class GroupAdmin(AdminCalls):
         require_stable: bool = True,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, int]:
-        """What a group has committed, for all partitions unless some are given.
+        """Fetch the committed offsets of a group.
 
-        With `require_stable` it waits for open transactions that commit offsets of the group.
+        Args:
+            group_id: The id of the group.
+            partitions: The `(topic, partition)` pairs to look up. By default all are returned.
+            require_stable: Whether to wait for open transactions that commit offsets for the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The offsets by partition. Partitions without a committed offset are omitted.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         wanted = None if places is None else [TopicPartition(*place) for place in places]
@@ -187,9 +267,21 @@ class GroupAdmin(AdminCalls):
     async def group_lag(
         self, group_id: str, *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, PartitionLag]:
-        """The lag in each partition that the group has committed or assigned to a member.
+        """Compute the lag of a consumer group.
 
-        Raises BrokerError(GROUP_ID_NOT_FOUND), so that a misspelt group does not look up to date.
+        Args:
+            group_id: The id of the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The lag of each partition that has a committed offset or is assigned to a member.
+            Partitions of deleted topics are omitted.
+
+        Raises:
+            BrokerError: A request was rejected. An unknown group raises `GROUP_ID_NOT_FOUND`, so
+                that a misspelt group does not appear to have no lag.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         cluster = self._cluster
@@ -218,7 +310,19 @@ class GroupAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Set offsets of a group without members."""
+        """Set the committed offsets of a group that has no members.
+
+        Args:
+            group_id: The id of the group.
+            offsets: The offset of the next record to consume, by partition.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `UNKNOWN_MEMBER_ID` if the group
+                still has members.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         coordinator = GroupCoordinator(self._cluster, group_id)
         await coordinator.commit(offsets, {}, deadline)
@@ -230,7 +334,19 @@ class GroupAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Forget offsets of partitions that no member is subscribed to."""
+        """Delete some of a group's committed offsets.
+
+        Args:
+            group_id: The id of the group.
+            partitions: The `(topic, partition)` pairs whose offsets are deleted.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `GROUP_SUBSCRIBED_TO_TOPIC` if a
+                member still subscribes to one of the topics.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         topics: dict[str, list[OffsetDeleteRequestPartition]] = {}
         for topic, partition in places:
             wanted = OffsetDeleteRequestPartition(partition_index=partition)

@@ -1,4 +1,4 @@
-"""A partition's log as it is stored, for the admin client: with markers and aborted records."""
+"""The admin client's method for reading raw batches, including markers and aborted records."""
 
 from typing import Final, Literal, NamedTuple
 
@@ -18,16 +18,21 @@ from minikafka_client.errors import BrokerError, ClientError, CorruptData, Timeo
 from minikafka_client.fetched import TopicPartition
 
 _BY_NAME: Final = 12
-"""The last version of Fetch that names its topics."""
+"""The last version of Fetch that identifies topics by name instead of by id."""
 
 BatchKind = Literal["record", "aborted", "undecided", "marker"]
 
 
 class StoredBatch(NamedTuple):
-    """A whole record batch; `minikafka.records.record.decode_records(data)` opens it.
+    """A record batch as it is stored in a partition's log.
 
-    `undecided` is a transaction's batch from the last stable offset on, where brokers do not tell
-    what was aborted.
+    Attributes:
+        header: The decoded batch header.
+        data: The bytes of the whole batch. Decode them with
+            `minikafka.records.record.decode_records`.
+        kind: `record` for visible records, `aborted` for records of an aborted transaction, or
+            `marker` for a control batch. A transactional batch at or after the last stable offset
+            is `undecided`, because brokers do not report aborts there.
     """
 
     header: BatchHeader
@@ -36,7 +41,7 @@ class StoredBatch(NamedTuple):
 
 
 class LogAdmin(AdminCalls):
-    """Part of `Admin`."""
+    """The log inspection method of `Admin`."""
 
     async def read_batches(
         self,
@@ -46,10 +51,24 @@ class LogAdmin(AdminCalls):
         max_bytes: int = 1 << 20,
         timeout_ms: float | None = None,
     ) -> list[StoredBatch]:
-        """The batch with this offset, or the next after a hole, and what follows in `max_bytes`.
+        """Read raw record batches from a partition's leader, without waiting for new records.
 
-        It never waits for records: at the high watermark there are none. Raises BrokerError (also
-        OFFSET_OUT_OF_RANGE), CorruptData, Timeout.
+        Args:
+            topic_partition: The `(topic, partition)` to read.
+            offset: The offset to start at. The first batch contains this offset, or follows it if
+                compaction has removed the offset.
+            max_bytes: The size limit of the response, 1 MiB by default. The first batch is returned
+                even if it is larger.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The batches in offset order. The list is empty at the high watermark.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `OFFSET_OUT_OF_RANGE`.
+            CorruptData: A batch is damaged.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline, (topic, number) = self._deadline(timeout_ms), place
         wanted = FetchPartition(
@@ -100,7 +119,7 @@ def _partition(answer: FetchResponse, where: str) -> PartitionData:
 
 
 def _batches(data: PartitionData, last_stable_offset: int) -> list[StoredBatch]:
-    """Raises CorruptRecordError."""
+    """Split fetched data into classified batches. Raise CorruptRecordError for a damaged batch."""
     view = data.records or memoryview(b"")
     assert isinstance(view, memoryview), "decoded records are a view of the response"
     aborted = AbortedTransactions(data.aborted_transactions or ())

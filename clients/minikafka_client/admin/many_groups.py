@@ -1,4 +1,4 @@
-"""The offsets of many groups in a few requests, for the admin client (KIP-699, KIP-709)."""
+"""The admin client's method for fetching the offsets of many groups together (KIP-699, KIP-709)."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -16,19 +16,31 @@ from minikafka_client.admin.calls import AdminCalls
 from minikafka_client.fetched import TopicPartition
 
 _BY_NAME: Final = 9
-"""The last version of OffsetFetch that names its topics."""
+"""The last version of OffsetFetch that identifies topics by name instead of by id."""
 
 
 class ManyGroupsAdmin(AdminCalls):
-    """Part of `Admin`."""
+    """The method of `Admin` that fetches offsets in bulk."""
 
     async def list_offsets_of_groups(
         self, group_ids: Iterable[str], *, timeout_ms: float | None = None
     ) -> dict[str, dict[TopicPartition, int]]:
-        """What each group has committed; one that is refused or has no coordinator is left out.
+        """Fetch the committed offsets of many groups, with one request per coordinator.
 
-        Open transactions are not waited for. Raises Timeout, and BrokerError(UNSUPPORTED_VERSION)
-        before Kafka 3.0.
+        Unlike `list_group_offsets`, this method does not wait for open transactions.
+
+        Args:
+            group_ids: The ids of the groups.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The offsets by group id and partition. A group is omitted if the broker reports an error
+            for it or its coordinator is unavailable.
+
+        Raises:
+            BrokerError: The brokers are older than Kafka 3.0 (`UNSUPPORTED_VERSION`).
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline, cluster = self._deadline(timeout_ms), self._cluster
         lookup = FindCoordinatorRequest(coordinator_keys=list(group_ids))

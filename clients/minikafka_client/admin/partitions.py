@@ -1,4 +1,4 @@
-"""Partitions, for the admin client: their records, offsets, leaders, replicas and producers."""
+"""The admin client's methods for the records, offsets, leaders and producers of partitions."""
 
 from __future__ import annotations
 
@@ -37,12 +37,27 @@ _NO_ELECTION: Final = (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED)
 
 
 class PartitionAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The partition methods of `Admin`."""
 
     async def delete_records(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """Delete the records before an offset (-1: all); the first offsets that are left."""
+        """Delete the oldest records of partitions, one partition after another.
+
+        Args:
+            before: For each partition, the first offset to keep. Pass -1 to delete all records up
+                to the high watermark.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The new log start offset of each partition.
+
+        Raises:
+            BrokerError: The request for a partition was rejected. Records of earlier partitions in
+                `before` have already been deleted.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         found: dict[TopicPartition, int] = {}
         for place, offset in before.items():
@@ -66,7 +81,22 @@ class PartitionAdmin(AdminCalls):
     async def list_offsets(
         self, asked: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, FoundOffset]:
-        """Offsets for timestamps (ms), or LATEST, EARLIEST, MAX_TIMESTAMP of `offsets`."""
+        """Look up an offset in each of the given partitions.
+
+        Args:
+            timestamps: For each partition, a time in milliseconds since the epoch, or one of
+                `EARLIEST`, `LATEST` and `MAX_TIMESTAMP`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The result for each partition. For a time, this is the first record at or after that
+            time, or offset -1 if there is no such record.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
         await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
@@ -79,9 +109,21 @@ class PartitionAdmin(AdminCalls):
         read_committed: bool = False,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, FoundOffset | ClientError]:
-        """As `list_offsets`, but a partition that fails has its error, and the others their offset.
+        """Look up offsets like `list_offsets`, but return errors instead of raising them.
 
-        With `read_committed` the end of a log is its last stable offset.
+        Args:
+            timestamps: For each partition, a time in milliseconds since the epoch, or one of
+                `EARLIEST`, `LATEST` and `MAX_TIMESTAMP`.
+            read_committed: Whether `LATEST` means the last stable offset instead of the high
+                watermark.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            For each partition, either its offset or the error that prevented the lookup.
+
+        Raises:
+            Timeout: The topics' metadata could not be fetched within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
@@ -95,10 +137,22 @@ class PartitionAdmin(AdminCalls):
         unclean: bool = False,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, ErrorCode]:
-        """Let preferred replicas lead, or any (`unclean`) where there is no leader.
+        """Trigger leader elections, by default to make the preferred replicas the leaders.
 
-        For all partitions unless some are given. The codes of those where that was not possible;
-        no election where none was needed is a success.
+        Args:
+            partitions: The `(topic, partition)` pairs. By default all partitions are included.
+            unclean: Whether to run unclean elections instead. A partition without a leader may then
+                elect an out-of-sync replica, which can lose records.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The error code of each partition whose election failed. A partition that needed no
+            election counts as a success.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         topics: dict[str, list[int]] = {}
@@ -134,10 +188,20 @@ class PartitionAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Start moving partitions to these brokers, the preferred leader first (KIP-455).
+        """Start or cancel moving partitions to other brokers (KIP-455).
 
-        None cancels a move. A move is done when `list_partition_reassignments` no longer has it.
-        If some partitions are refused, the error names them and the others move all the same.
+        A move has finished when `list_partition_reassignments` no longer lists the partition.
+
+        Args:
+            replicas: The new broker ids of each partition, with the preferred leader first. None
+                cancels the partition's move.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. If only some partitions were rejected, the error
+                names them and the other partitions still move.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         topics: dict[str, list[ReassignablePartition]] = {}
@@ -166,7 +230,19 @@ class PartitionAdmin(AdminCalls):
     async def list_partition_reassignments(
         self, *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, Reassignment]:
-        """The partitions whose replicas are being moved."""
+        """List the partitions that are being moved to other brokers.
+
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The reassignment in progress for each such partition.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         request = list_partition_reassignments.ListPartitionReassignmentsRequest(
             timeout_ms=self._broker_ms(deadline), topics=None
@@ -190,7 +266,20 @@ class PartitionAdmin(AdminCalls):
     async def describe_producers(
         self, place: tuple[str, int], *, timeout_ms: float | None = None
     ) -> list[ProducerDescription]:
-        """The idempotent producers that a partition's leader remembers."""
+        """Describe the idempotent and transactional producers that a partition's leader tracks.
+
+        Args:
+            topic_partition: The `(topic, partition)` to inspect.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            One description for each producer id.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         topic, partition = place
         asked = describe_producers.TopicRequest(name=topic, partition_indexes=[partition])
 

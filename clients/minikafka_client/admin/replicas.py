@@ -1,4 +1,4 @@
-"""What single brokers have and believe, for the admin client: metadata, and the ends of logs."""
+"""The admin client's methods for inspecting the metadata and the replicas of a single broker."""
 
 from collections.abc import Iterable
 from enum import Enum
@@ -19,10 +19,16 @@ from minikafka_client.offsets import EARLIEST, LATEST
 
 
 class LogMark(Enum):
-    """A place in a replica's log, as (replica id, isolation level, timestamp) of ListOffsets.
+    """A notable offset in a replica's log, for `Admin.list_replica_offsets`.
 
-    The replica id -2 is that of a debugging tool, which followers answer too. The other two marks
-    are told by the leader alone.
+    Each value is the replica id, isolation level and timestamp of the ListOffsets request. Replica
+    id -2 identifies a debugging tool, which followers answer too.
+
+    Attributes:
+        LOG_START: The first offset in the replica's log.
+        LAST_STABLE: The last stable offset. Only the leader reports it.
+        HIGH_WATERMARK: The high watermark. Only the leader reports it.
+        LOG_END: The offset after the last record in the replica's log.
     """
 
     LOG_START = (-2, 0, EARLIEST)
@@ -32,12 +38,25 @@ class LogMark(Enum):
 
 
 class ReplicaAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The methods of `Admin` that query one specific broker."""
 
     async def describe_topics_at(
         self, node_id: int, *, timeout_ms: float | None = None
     ) -> dict[str, TopicDescription]:
-        """All topics as this broker has them, even if another is known to have later news."""
+        """Describe all topics as one broker sees them, even if its metadata is out of date.
+
+        Args:
+            node_id: The broker to query.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The topics by name, including internal topics. Topics with an error are omitted.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
 
         def read(answer: MetadataResponse) -> dict[str, TopicDescription]:
             alone = Metadata()
@@ -60,7 +79,22 @@ class ReplicaAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, int]:
-        """A mark of this broker's replicas; those for which it does not tell it are left out."""
+        """Look up an offset, such as the log end offset, in the replicas on one broker.
+
+        Args:
+            node_id: The broker to query.
+            partitions: The `(topic, partition)` pairs to look up.
+            mark: The offset to look up. Defaults to the log end offset.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The offsets by partition. A partition is omitted if the broker reports an error for it.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         replica_id, isolation_level, timestamp = mark.value
         wanted = partial(ListOffsetsPartition, timestamp=timestamp)
         request = ListOffsetsRequest(

@@ -1,4 +1,4 @@
-"""Share groups (KIP-932), for the admin client: their workers, their backlog, where they begin."""
+"""The admin client's methods for share groups (KIP-932), their members and their offsets."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -30,7 +30,16 @@ from minikafka_client.fetched import TopicPartition, by_topic
 
 
 class ShareMemberDescription(NamedTuple):
-    """A worker of a share group; several may be assigned the same partition."""
+    """A member of a share group.
+
+    Attributes:
+        member_id: The id of the member within the group.
+        member_epoch: The epoch of the member's assignment.
+        client_id: The `client_id` of the consumer.
+        client_host: The address that the consumer connected from.
+        topics: The topics that the member subscribes to.
+        assignment: The member's partitions. Several members may share a partition.
+    """
 
     member_id: str
     member_epoch: int
@@ -41,7 +50,16 @@ class ShareMemberDescription(NamedTuple):
 
 
 class ShareGroupDescription(NamedTuple):
-    """A share group; its state is `Empty` or `Stable`."""
+    """A share group and its members.
+
+    Attributes:
+        group_id: The id of the group.
+        state: `Empty` or `Stable`.
+        group_epoch: A counter that increases when the members or their subscriptions change.
+        assignment_epoch: The group epoch for which the assignment was computed.
+        assignor: The name of the broker's assignor.
+        members: The current members.
+    """
 
     group_id: str
     state: str
@@ -52,8 +70,13 @@ class ShareGroupDescription(NamedTuple):
 
 
 class ShareOffset(NamedTuple):
-    """Everything before `start_offset` is finished; `lag` counts the offsets behind it that are
-    not, those that workers hold included. Both are None before the queue has begun here.
+    """A share group's progress in one partition.
+
+    Attributes:
+        start_offset: The offset below which all records are finished, or None if the group has not
+            started consuming the partition.
+        lag: The number of unfinished offsets from `start_offset` on, including records that members
+            currently hold. None if the group has not started or the broker does not report the lag.
     """
 
     start_offset: int | None
@@ -61,14 +84,29 @@ class ShareOffset(NamedTuple):
 
 
 class ShareGroupAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout. Brokers before Kafka 4.1 have no
-    share groups: UNSUPPORTED_VERSION. `delete_group` deletes one.
+    """The share group methods of `Admin`. Use `delete_group` to delete a share group.
+
+    With brokers before Kafka 4.1, these methods fail with `UNSUPPORTED_VERSION`.
     """
 
     async def describe_share_group(
         self, group_id: str, *, timeout_ms: float | None = None
     ) -> ShareGroupDescription:
-        """A share group and its members; GROUP_ID_NOT_FOUND for a group of another kind."""
+        """Describe a share group.
+
+        Args:
+            group_id: The id of the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The group's state and members.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `GROUP_ID_NOT_FOUND` if the group
+                does not exist or is not a share group.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         answer = await self._coordinated(
             group_id,
             ShareGroupDescribeRequest(group_ids=[group_id]),
@@ -93,7 +131,22 @@ class ShareGroupAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, ShareOffset]:
-        """Start offset and backlog, of all partitions of the group unless some are given."""
+        """Fetch the start offsets and the lag of a share group.
+
+        Args:
+            group_id: The id of the group.
+            partitions: The `(topic, partition)` pairs to look up. By default all partitions of the
+                group are returned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The start offset and the lag, by partition.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         topics = [
             DescribeShareGroupOffsetsRequestTopic(topic_name=name, partitions=partitions)
             for name, partitions in by_topic(places or ()).items()
@@ -124,9 +177,20 @@ class ShareGroupAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Let a group without members begin anew at these offsets; it is made if need be.
+        """Reset the start offsets of a share group that has no members, creating it if needed.
 
-        What was finished behind them comes again, and delivery counts begin at 1.
+        Records from the new offsets on are delivered again even if they were finished, and their
+        delivery counts restart at 1.
+
+        Args:
+            group_id: The id of the group.
+            offsets: The new start offset, by partition.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `NON_EMPTY_GROUP`.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         topics = [
             AlterShareGroupOffsetsRequestTopic(
@@ -155,7 +219,18 @@ class ShareGroupAdmin(AdminCalls):
     async def delete_share_group_offsets(
         self, group_id: str, topics: Iterable[str], *, timeout_ms: float | None = None
     ) -> None:
-        """Let a group without members forget these topics."""
+        """Delete the offsets that a share group without members has for some topics.
+
+        Args:
+            group_id: The id of the group.
+            topics: The names of the topics.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `NON_EMPTY_GROUP`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         names = [topics] if isinstance(topics, str) else topics
         wanted = [DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in names]
         answer = await self._coordinated(

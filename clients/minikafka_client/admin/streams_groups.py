@@ -1,6 +1,6 @@
-"""The groups of Kafka Streams (KIP-1071), for the admin client: their topology and their tasks.
+"""The admin client's method for describing the groups of Kafka Streams applications (KIP-1071).
 
-Their offsets are read, altered and deleted like those of any consumer group.
+The offsets of a streams group are read, altered and deleted like those of a consumer group.
 """
 
 from typing import NamedTuple
@@ -10,7 +10,14 @@ from minikafka_client.admin.calls import AdminCalls
 
 
 class Task(NamedTuple):
-    """One partition of each source of a subtopology; Kafka Streams writes it `0_3`."""
+    """A Kafka Streams task, which processes one partition of each source topic of a subtopology.
+
+    `str(task)` returns the notation of Kafka Streams, such as `0_3`.
+
+    Attributes:
+        subtopology_id: The id of the subtopology.
+        partition: The partition number.
+    """
 
     subtopology_id: str
     partition: int
@@ -20,7 +27,15 @@ class Task(NamedTuple):
 
 
 class Subtopology(NamedTuple):
-    """A part of an application: the topics that it reads, and the internal ones that it writes."""
+    """An independent part of a Kafka Streams application's topology.
+
+    Attributes:
+        subtopology_id: The id of the subtopology.
+        source_topics: The input topics that it reads.
+        repartition_source_topics: The internal repartition topics that it reads.
+        repartition_sink_topics: The internal repartition topics that it writes.
+        changelog_topics: The internal topics that back its state stores.
+    """
 
     subtopology_id: str
     source_topics: list[str]
@@ -30,7 +45,20 @@ class Subtopology(NamedTuple):
 
 
 class StreamsMemberDescription(NamedTuple):
-    """A thread of an application's process; `endpoint` is `host:port` for interactive queries."""
+    """A member of a streams group, which is one thread of a Kafka Streams process.
+
+    Attributes:
+        member_id: The id of the member within the group.
+        member_epoch: The epoch of the member's assignment.
+        process_id: The id of the process that runs the thread.
+        client_id: The client id of the member.
+        client_host: The address that the member connected from.
+        endpoint: The `host:port` for interactive queries, or None.
+        active_tasks: The tasks that the member runs now.
+        standby_tasks: The tasks whose state the member replicates now.
+        target_active_tasks: The active tasks that the member will have after the rebalance.
+        target_standby_tasks: The standby tasks that the member will have after the rebalance.
+    """
 
     member_id: str
     member_epoch: int
@@ -45,7 +73,17 @@ class StreamsMemberDescription(NamedTuple):
 
 
 class StreamsGroupDescription(NamedTuple):
-    """A streams group; `NotReady` while topics are missing or do not fit its topology."""
+    """A streams group with its topology and members.
+
+    Attributes:
+        group_id: The id of the group.
+        state: The state of the group. It is `NotReady` while topics are missing or do not match the
+            topology.
+        group_epoch: A counter that increases when the members or the topology change.
+        assignment_epoch: The group epoch for which the assignment was computed.
+        subtopologies: The parts of the application's topology.
+        members: The current members.
+    """
 
     group_id: str
     state: str
@@ -56,12 +94,27 @@ class StreamsGroupDescription(NamedTuple):
 
 
 class StreamsGroupAdmin(AdminCalls):
-    """Part of `Admin`. Brokers before Kafka 4.1 have no streams groups: UNSUPPORTED_VERSION."""
+    """The streams group method of `Admin`."""
 
     async def describe_streams_group(
         self, group_id: str, *, timeout_ms: float | None = None
     ) -> StreamsGroupDescription:
-        """Raises Timeout, BrokerError; GROUP_ID_NOT_FOUND also for a group of another kind."""
+        """Describe the group of a Kafka Streams application.
+
+        Args:
+            group_id: The id of the group.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The group's state, topology and members.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `GROUP_ID_NOT_FOUND` if the group
+                does not exist or is not a streams group, and `UNSUPPORTED_VERSION` before Kafka
+                4.1.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         answer = await self._coordinated(
             group_id,
             described.StreamsGroupDescribeRequest(group_ids=[group_id]),

@@ -1,4 +1,4 @@
-"""Topics, for the admin client: creating, listing, growing and deleting them."""
+"""The admin client's methods for creating, describing, extending and deleting topics."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ _DEFAULTS: Final = {
 
 
 class TopicAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The topic methods of `Admin`."""
 
     async def create_topic(
         self,
@@ -64,9 +64,23 @@ class TopicAdmin(AdminCalls):
         validate_only: bool = False,
         timeout_ms: float | None = None,
     ) -> CreatedTopic:
-        """Create a topic; it can be written to when this returns. `validate_only` only asks.
+        """Create a topic and wait until each of its partitions has a leader.
 
-        With `if_not_exists` a topic that exists is returned as it is, whatever its settings.
+        Args:
+            topic: The name and the settings of the topic.
+            if_not_exists: Whether to return an existing topic instead of raising. The settings of
+                the existing topic are neither compared nor changed.
+            validate_only: Whether to check the request without creating the topic.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The topic's id, partition count and replication factor.
+
+        Raises:
+            ConfigError: `topic` is not a `NewTopic`.
+            BrokerError: The request was rejected, for example with `TOPIC_ALREADY_EXISTS`.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         if not isinstance(topic, NewTopic):
             raise ConfigError(f"create_topic takes one NewTopic(name, partitions), not {topic!r}")
@@ -106,10 +120,11 @@ class TopicAdmin(AdminCalls):
         if validate_only:
             return created
         info = await self._until_led(topic.name, deadline)
-        return _as_created(info) if created.topic_id == ZERO_UUID else created  # before Kafka 2.8
+        # Brokers before Kafka 2.8 return no topic id, so the result is built from the metadata.
+        return _as_created(info) if created.topic_id == ZERO_UUID else created
 
     async def _completed(self, topic: NewTopic, deadline: float) -> NewTopic:
-        """With the broker's defaults for -1, if it is too old to put them in itself (KIP-464)."""
+        """Replace -1 in `topic` with the broker's defaults if the broker predates KIP-464."""
         cluster = self._cluster
         channel = await cluster.channel(None, self._remaining(deadline))
         try:
@@ -139,7 +154,18 @@ class TopicAdmin(AdminCalls):
     async def delete_topic(
         self, name: str, *, if_exists: bool = False, timeout_ms: float | None = None
     ) -> None:
-        """Delete a topic and its records; with `if_exists` a missing one is no error."""
+        """Delete a topic with all its records, and wait until the metadata no longer lists it.
+
+        Args:
+            name: The name of the topic.
+            if_exists: Whether to ignore a topic that does not exist.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `UNKNOWN_TOPIC_OR_PARTITION`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
 
         def request(version: int) -> DeleteTopicsRequest:
@@ -152,7 +178,7 @@ class TopicAdmin(AdminCalls):
         def existed(answer: DeleteTopicsResponse) -> bool:
             (gone,) = answer.responses
             if gone.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                return False  # the controller's word: not worth a retry
+                return False  # The controller's answer is authoritative, so a retry would not help.
             check(gone.error_code, name, gone.error_message)
             return True
 
@@ -160,12 +186,25 @@ class TopicAdmin(AdminCalls):
             raise BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, name)
         backoff = self._cluster.backoff()
         while name in await self.list_topics(timeout_ms=self._broker_ms(deadline)):
-            await self._cluster.pause(backoff, deadline)  # brokers hear of it a little later
+            # Brokers learn of the deletion slightly after the controller.
+            await self._cluster.pause(backoff, deadline)
 
     async def list_topics(
         self, *, internal: bool = False, timeout_ms: float | None = None
     ) -> list[str]:
-        """The names of all topics, Kafka's own only with `internal`."""
+        """List the topics of the cluster.
+
+        Args:
+            internal: Whether to include internal topics such as `__consumer_offsets`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The topic names, sorted.
+
+        Raises:
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         await self._cluster.refresh(None, self._remaining(deadline))
         topics = self._cluster.topics.values()
@@ -174,7 +213,21 @@ class TopicAdmin(AdminCalls):
     async def describe_topic(
         self, name: str, *, timeout_ms: float | None = None
     ) -> TopicDescription:
-        """A topic and its partitions: leaders, replicas, which of them are in sync."""
+        """Describe one topic.
+
+        Args:
+            name: The name of the topic.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The topic with the leader, the replicas and the in-sync replicas of each partition.
+
+        Raises:
+            BrokerError: The topic cannot be described, for example because it does not exist
+                (`UNKNOWN_TOPIC_OR_PARTITION`).
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         found = (await self.describe_topics([name], timeout_ms=timeout_ms))[name]
         if isinstance(found, BrokerError):
             raise found
@@ -183,7 +236,20 @@ class TopicAdmin(AdminCalls):
     async def describe_topics(
         self, names: Iterable[str] | None = None, *, timeout_ms: float | None = None
     ) -> dict[str, TopicDescription | BrokerError]:
-        """Some topics, or all with Kafka's own, in one request; of each that fails, its error."""
+        """Describe several topics with one request. Errors are reported per topic.
+
+        Args:
+            names: The names of the topics. By default all topics are described, including internal
+                ones.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            For each topic name, either its description or its BrokerError.
+
+        Raises:
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         wanted = None if names is None else list(names)
         await self._cluster.refresh(wanted, self._remaining(deadline))
@@ -202,7 +268,21 @@ class TopicAdmin(AdminCalls):
     async def create_partitions(
         self, name: str, count: int, *, timeout_ms: float | None = None
     ) -> None:
-        """Give a topic more partitions, `count` in all."""
+        """Add partitions to a topic and wait until they have leaders.
+
+        Adding partitions changes the partition that producers choose for a key.
+
+        Args:
+            name: The name of the topic.
+            count: The new total number of partitions, not the number to add.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. The code is `INVALID_PARTITIONS` if the topic
+                already has at least `count` partitions.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         request = CreatePartitionsRequest(
             topics=[CreatePartitionsTopic(name=name, count=count, assignments=None)],
@@ -217,7 +297,7 @@ class TopicAdmin(AdminCalls):
         await self._until_led(name, deadline, count)
 
     async def _until_led(self, name: str, deadline: float, count: int = 1) -> TopicInfo:
-        """Wait until a topic has `count` partitions or more, each with a leader that knows it."""
+        """Wait until a topic has at least `count` partitions whose leaders answer requests."""
 
         async def attempt() -> TopicInfo:
             info = await self._cluster.topic(name, deadline)

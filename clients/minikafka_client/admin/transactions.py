@@ -1,4 +1,4 @@
-"""Transactions, for the admin client: which there are, and ending one that nobody else will."""
+"""The admin client's methods for inspecting transactions and aborting hanging ones."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -16,7 +16,14 @@ from minikafka_client.fetched import TopicPartition
 
 
 class TransactionListing(NamedTuple):
-    """A transactional id as its coordinator lists it."""
+    """A transactional id in the result of `Admin.list_transactions`.
+
+    Attributes:
+        transactional_id: The producer's transactional id.
+        coordinator_id: The node id of its transaction coordinator.
+        producer_id: The producer id that currently belongs to it.
+        state: The state of its latest transaction, such as `Ongoing` or `CompleteCommit`.
+    """
 
     transactional_id: str
     coordinator_id: int
@@ -25,7 +32,19 @@ class TransactionListing(NamedTuple):
 
 
 class TransactionDescription(NamedTuple):
-    """A transactional id; the start is -1 without a transaction."""
+    """A transactional id and its current transaction.
+
+    Attributes:
+        transactional_id: The producer's transactional id.
+        coordinator_id: The node id of its transaction coordinator.
+        state: The state of the transaction, such as `Ongoing` or `CompleteCommit`.
+        producer_id: The current producer id.
+        producer_epoch: The current producer epoch.
+        timeout_ms: The producer's transaction timeout.
+        start_time_ms: When the transaction began, in milliseconds since the epoch, or -1 if there
+            is no transaction.
+        partitions: The partitions that are part of the transaction.
+    """
 
     transactional_id: str
     coordinator_id: int
@@ -38,7 +57,7 @@ class TransactionDescription(NamedTuple):
 
 
 class TransactionAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The transaction methods of `Admin`."""
 
     async def list_transactions(
         self,
@@ -50,8 +69,23 @@ class TransactionAdmin(AdminCalls):
         node_id: int | None = None,
         timeout_ms: float | None = None,
     ) -> list[TransactionListing]:
-        """The transactional ids of all brokers, or of one, that pass every filter given; a pattern
-        is one of RE2, for the whole id.
+        """List the transactional ids that match all the given filters.
+
+        Args:
+            states: Only list transactions in these states, such as `["Ongoing"]`.
+            producer_ids: Only list transactions of these producer ids.
+            running_longer_than_ms: Only list transactions that began more than this long ago.
+            id_pattern: Only list ids that this RE2 regular expression matches in full.
+            node_id: The only broker to query. By default every broker is queried.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The matching transactional ids, sorted.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         cluster = self._cluster
@@ -83,7 +117,20 @@ class TransactionAdmin(AdminCalls):
     async def describe_transaction(
         self, transactional_id: str, *, timeout_ms: float | None = None
     ) -> TransactionDescription:
-        """One transactional id, from its coordinator."""
+        """Describe a transactional id.
+
+        Args:
+            transactional_id: The id to describe.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The state that the id's transaction coordinator reports.
+
+        Raises:
+            BrokerError: The request was rejected, for example with `TRANSACTIONAL_ID_NOT_FOUND`.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         return await self._cluster.retry(
             lambda: self._describe_transaction(transactional_id, deadline), deadline
@@ -122,9 +169,23 @@ class TransactionAdmin(AdminCalls):
         coordinator_epoch: int = 0,
         timeout_ms: float | None = None,
     ) -> None:
-        """End a producer's transaction in one partition, whatever its coordinator knows of it.
+        """Abort a hanging transaction in one partition by writing an abort marker to it.
 
-        Only for one that hangs: of a live transaction this would leave a part.
+        This bypasses the transaction coordinator. Never use it on a live transaction, whose records
+        in other partitions could still be committed. `describe_producers` returns the values to
+        pass.
+
+        Args:
+            topic_partition: The `(topic, partition)` in which the transaction hangs.
+            producer_id: The id of the producer that began the transaction.
+            producer_epoch: The epoch of that producer.
+            coordinator_epoch: The coordinator epoch to write into the marker.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         topic, partition = place
         marker = WritableTxnMarker(

@@ -1,4 +1,4 @@
-"""What the admin client is given and gives back."""
+"""The argument and result types of the admin client."""
 
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
@@ -14,14 +14,24 @@ NO_CONFIGS: Final[Mapping[str, str]] = {}
 
 
 def config_text(value: ConfigValue | None) -> str | None:
-    """A config's value as brokers take it."""
+    """Convert a config value to the string that brokers expect, such as `true` for True."""
     if value is None or isinstance(value, str):
         return value
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 class NewTopic(NamedTuple):
-    """A topic to create; -1 means the broker's default. `assignments` gives replicas by hand."""
+    """The description of a topic to create with `Admin.create_topic`.
+
+    Attributes:
+        name: The name of the topic.
+        partitions: The number of partitions. The default -1 uses the broker's `num.partitions`.
+        replication_factor: The number of replicas of each partition. The default -1 uses the
+            broker's `default.replication.factor`.
+        configs: Topic configs, such as `{"retention.ms": 60_000}`.
+        assignments: The broker ids for each partition number, to choose the replicas manually.
+            Leave `partitions` and `replication_factor` at -1 if you pass this.
+    """
 
     name: str
     partitions: int = -1
@@ -31,7 +41,14 @@ class NewTopic(NamedTuple):
 
 
 class CreatedTopic(NamedTuple):
-    """A topic as the broker has made it."""
+    """The result of `Admin.create_topic`.
+
+    Attributes:
+        name: The name of the topic.
+        topic_id: The unique id that the cluster gave the topic.
+        partitions: The number of partitions.
+        replication_factor: The number of replicas of each partition.
+    """
 
     name: str
     topic_id: UUID
@@ -40,7 +57,14 @@ class CreatedTopic(NamedTuple):
 
 
 class TopicDescription(NamedTuple):
-    """A topic. `partitions` is a dict by partition number: iterate over its `values()`."""
+    """A topic and its partitions.
+
+    Attributes:
+        name: The name of the topic.
+        topic_id: The unique id of the topic.
+        is_internal: Whether the topic belongs to Kafka itself, like `__consumer_offsets`.
+        partitions: A dict by partition number. Iterate over its `values()` to get the details.
+    """
 
     name: str
     topic_id: UUID
@@ -55,16 +79,22 @@ class _ClusterFields(NamedTuple):
 
 
 class ClusterDescription(_ClusterFields):
-    """The cluster; controller_id is a broker that takes requests for the controller.
+    """A cluster and its brokers.
 
-    `fenced_ids` names those of the nodes that are down. It is not part of the tuple.
+    Attributes:
+        cluster_id: The unique id of the cluster.
+        controller_id: A broker that accepts requests for the controller. In KRaft mode this is not
+            necessarily the active controller.
+        nodes: The brokers.
+        fenced_ids: The ids of the brokers in `nodes` that are fenced. This attribute is not an
+            element of the tuple.
     """
 
     fenced_ids: frozenset[int] = frozenset()
 
 
 class ResourceType(IntEnum):
-    """What configs belong to."""
+    """The type of a resource that has configs. ACLs use `AclResourceType` instead."""
 
     TOPIC = 2
     BROKER = 4
@@ -74,7 +104,7 @@ class ResourceType(IntEnum):
 
 
 class ConfigSource(IntEnum):
-    """Where a config's value comes from."""
+    """The level at which a config's value is defined, such as the topic or the broker."""
 
     UNKNOWN = 0
     DYNAMIC_TOPIC_CONFIG = 1
@@ -88,7 +118,18 @@ class ConfigSource(IntEnum):
 
 
 class ConfigEntry(NamedTuple):
-    """One config; the value is None when it is sensitive or has none."""
+    """One config of a resource.
+
+    Attributes:
+        name: The name of the config.
+        value: The effective value, or None if the config is sensitive or unset.
+        source: The level at which the value is defined.
+        read_only: Whether the config cannot be changed at run time.
+        is_sensitive: Whether the value is a secret, which brokers do not reveal.
+        synonyms: The `(name, value, source)` of each level that defines the config, in order of
+            precedence.
+        documentation: The broker's description of the config, or None.
+    """
 
     name: str
     value: str | None
@@ -100,7 +141,7 @@ class ConfigEntry(NamedTuple):
 
 
 class ConfigOperation(IntEnum):
-    """How `alter_configs` changes a config; the last two are for lists."""
+    """How `Admin.alter_configs` changes a config. `APPEND` and `SUBTRACT` apply only to lists."""
 
     SET = 0
     DELETE = 1
@@ -109,8 +150,14 @@ class ConfigOperation(IntEnum):
 
 
 class ReplicaSize(NamedTuple):
-    """A replica in a log directory; lag in offsets behind the high watermark (or the current log,
-    for one that is being moved here: `is_future`)."""
+    """The size of a replica in a log directory.
+
+    Attributes:
+        size_bytes: The size of the replica's log segments.
+        offset_lag: The number of offsets by which the replica trails the high watermark. A future
+            replica is compared with the current replica instead.
+        is_future: Whether this is a copy that is being moved into the directory.
+    """
 
     size_bytes: int
     offset_lag: int
@@ -118,7 +165,15 @@ class ReplicaSize(NamedTuple):
 
 
 class LogDirDescription(NamedTuple):
-    """A log directory of a broker; the sizes of its file system are -1 where unknown."""
+    """A log directory of a broker.
+
+    Attributes:
+        path: The path of the directory on the broker.
+        error_code: `NONE`, or the reason why the directory is unusable.
+        total_bytes: The size of its file system, or -1 if unknown.
+        usable_bytes: The free space on its file system, or -1 if unknown.
+        replicas: The replicas in the directory, by partition.
+    """
 
     path: str
     error_code: ErrorCode
@@ -135,16 +190,31 @@ class _QuorumReplicaFields(NamedTuple):
 
 
 class QuorumReplica(_QuorumReplicaFields):
-    """A voter or observer; times in ms since 1970, -1 where unknown.
+    """A voter or an observer of the metadata quorum.
 
-    `directory_id` (KIP-853; zero where unknown) is not part of the tuple.
+    Attributes:
+        replica_id: The node id.
+        log_end_offset: The end of the node's metadata log, as far as the leader knows.
+        last_fetch_ms: When the node last fetched from the leader, in milliseconds since the epoch,
+            or -1 if unknown.
+        last_caught_up_ms: When the node last had the leader's whole log, or -1 if unknown.
+        directory_id: The id of the node's metadata directory (KIP-853), or the zero UUID if
+            unknown. This attribute is not an element of the tuple.
     """
 
     directory_id: UUID = UUID(int=0)
 
 
 class QuorumDescription(NamedTuple):
-    """The quorum of the metadata log."""
+    """The state of the Raft quorum that replicates the metadata log.
+
+    Attributes:
+        leader_id: The node id of the active controller.
+        leader_epoch: The current leader epoch.
+        high_watermark: The offset below which the metadata log is committed.
+        voters: The controllers that take part in elections.
+        observers: The nodes that replicate the log without voting.
+    """
 
     leader_id: int
     leader_epoch: int
@@ -154,7 +224,13 @@ class QuorumDescription(NamedTuple):
 
 
 class FeatureLevels(NamedTuple):
-    """The levels of a feature that brokers support; `finalized` is in force, if there is one."""
+    """The supported and the finalized levels of a feature.
+
+    Attributes:
+        min_level: The lowest level that the broker supports.
+        max_level: The highest level that the broker supports.
+        finalized: The level in effect in the cluster, or None if the feature is disabled.
+    """
 
     min_level: int
     max_level: int
@@ -162,7 +238,13 @@ class FeatureLevels(NamedTuple):
 
 
 class Reassignment(NamedTuple):
-    """The replicas of a partition while they are being moved."""
+    """A partition's move to other brokers that is still in progress.
+
+    Attributes:
+        replicas: The ids of all brokers that currently have a replica, old and new.
+        adding: The ids of the brokers that are gaining a replica.
+        removing: The ids of the brokers that will lose their replica.
+    """
 
     replicas: list[int]
     adding: list[int]
@@ -178,9 +260,16 @@ class _ProducerFields(NamedTuple):
 
 
 class ProducerDescription(_ProducerFields):
-    """A producer of a partition; the offset is -1 without an open transaction.
+    """The state that a partition's leader keeps for one producer.
 
-    `coordinator_epoch` is not part of the tuple, which programs unpack into five values.
+    Attributes:
+        producer_id: The id of the producer.
+        epoch: The producer epoch.
+        last_sequence: The sequence number of the producer's last record.
+        last_timestamp_ms: The timestamp of the producer's last write.
+        transaction_start_offset: The first offset of its open transaction, or -1 if none is open.
+        coordinator_epoch: The coordinator epoch of its last transaction marker, or -1. This
+            attribute is not an element of the tuple, because programs unpack five values.
     """
 
     coordinator_epoch: int = -1

@@ -1,4 +1,4 @@
-"""The SCRAM credentials of users, for the admin client (KIP-554)."""
+"""The admin client's methods for the SCRAM credentials of users (KIP-554)."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ from minikafka_client.errors import ConfigError
 
 
 class UserAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout.
+    """The SCRAM credential methods of `Admin`.
 
-    A user has at most one credential for each mechanism, SCRAM-SHA-256 and SCRAM-SHA-512.
+    A user has at most one credential for each of SCRAM-SHA-256 and SCRAM-SHA-512.
     """
 
     async def upsert_scram_credential(
@@ -42,7 +42,25 @@ class UserAdmin(AdminCalls):
         iterations: int = MIN_ITERATIONS,
         timeout_ms: float | None = None,
     ) -> None:
-        """Set a password. Only its salted hash is sent, but that is enough to log in: use TLS."""
+        """Create or replace a user's password for one SCRAM mechanism.
+
+        Only the salted hash of the password is sent. That hash is enough to authenticate as the
+        user, so call this method over TLS.
+
+        Args:
+            user: The name of the user.
+            mechanism: `"SCRAM-SHA-256"` or `"SCRAM-SHA-512"`.
+            password: The new password.
+            iterations: The number of hash iterations, from 4,096 (the default) to 16,384.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            ConfigError: The mechanism is unknown, the password is empty, or `iterations` is out of
+                range.
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         scram, salt = _mechanism(mechanism), new_nonce().encode()
         if not password:
             raise ConfigError("the password is empty")
@@ -62,16 +80,43 @@ class UserAdmin(AdminCalls):
     async def delete_scram_credential(
         self, user: str, mechanism: str, *, timeout_ms: float | None = None
     ) -> None:
-        """RESOURCE_NOT_FOUND if there is none. Connections that have logged in stay open."""
+        """Delete a user's password for one SCRAM mechanism.
+
+        Connections that have already authenticated stay open.
+
+        Args:
+            user: The name of the user.
+            mechanism: `"SCRAM-SHA-256"` or `"SCRAM-SHA-512"`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            ConfigError: The mechanism is unknown.
+            BrokerError: The request was rejected. The code is `RESOURCE_NOT_FOUND` if the user has
+                no such credential.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deletion = ScramCredentialDeletion(name=user, mechanism=_mechanism(mechanism).number)
         await self._alter_user(AlterUserScramCredentialsRequest(deletions=[deletion]), timeout_ms)
 
     async def describe_scram_credentials(
         self, users: Iterable[str] | None = None, *, timeout_ms: float | None = None
     ) -> dict[str, dict[str, int]]:
-        """Iterations by user and mechanism, by default of all users.
+        """List the SCRAM mechanisms for which users have a password.
 
-        RESOURCE_NOT_FOUND for a user that is named and has no credential.
+        Args:
+            users: The names of the users. By default all users are described.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The number of hash iterations, by user name and then by mechanism.
+
+        Raises:
+            ConfigError: `users` is a string instead of a list of names.
+            BrokerError: The request was rejected. The code is `RESOURCE_NOT_FOUND` if one of the
+                given users has no credential.
+            Timeout: The call did not finish within `timeout_ms`.
         """
 
         def read(answer: DescribeUserScramCredentialsResponse) -> dict[str, dict[str, int]]:
@@ -89,7 +134,7 @@ class UserAdmin(AdminCalls):
             raise ConfigError("users is a list of names")
         names = None if users is None else [UserName(name=each) for each in dict.fromkeys(users)]
         deadline = self._deadline(timeout_ms)
-        if names == []:  # which a broker takes for all
+        if names == []:  # A broker would read an empty list as "all users".
             return {}
         request = DescribeUserScramCredentialsRequest(users=names)
         return await self._ask(request, DescribeUserScramCredentialsResponse, read, deadline)
@@ -108,6 +153,6 @@ class UserAdmin(AdminCalls):
 
 def _mechanism(name: str) -> ScramMechanism:
     if name not in SCRAM_BY_NAME:
-        # Not quoted: with the arguments mixed up it is the password.
+        # The message omits the value, which is the password if the caller swapped the arguments.
         raise ConfigError(f"the mechanism is one of {', '.join(SCRAM_BY_NAME)}")
     return SCRAM_BY_NAME[name]

@@ -1,4 +1,4 @@
-"""A client's view of its cluster: metadata, connections, and requests with a deadline."""
+"""A client's access to its cluster: metadata, connections, and requests with deadlines."""
 
 from minikafka_client.cluster.cluster import Cluster
 from minikafka_client.cluster.connections import COORDINATOR

@@ -1,6 +1,4 @@
-"""A channel with what only clients need: metrics, notice of a silent broker, throttling, and an
-end when it is not used.
-"""
+"""The SDK's channel, which adds metrics, stall detection, throttling and an idle timeout."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ from minikafka_client.observability.metrics import Metrics
 R = TypeVar("R", bound=Message)
 
 _STALLED_AFTER_S: Final = 0.7
-"""Longer than a fetch waits by default."""
+"""The time after which a response is overdue. It exceeds the default wait of a fetch."""
 _LOOKUPS: Final = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
 _LONG_POLLS: Final = frozenset(
     {ApiKey.FETCH, ApiKey.SHARE_FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP}
@@ -28,7 +26,7 @@ _LONG_POLLS: Final = frozenset(
 
 
 class Traffic:
-    """The metrics that all channels of a client share."""
+    """The request and byte metrics that all channels of one client share."""
 
     def __init__(self, metrics: Metrics) -> None:
         self.requests = metrics.counter("request-total")
@@ -39,10 +37,12 @@ class Traffic:
 
 
 class ClientChannel(SaslChannel):
-    """Calls `on_stall` while a response is overdue.
+    """A client's connection to a broker. It calls `on_stall` repeatedly while a response is
+    overdue.
 
-    A broker reads nothing from a connection for the `throttle_time_ms` that it has last named
-    (KIP-219). That time counts against no request, and callers send none during `throttle`.
+    After a response with a `throttle_time_ms`, the broker stops reading from the connection for
+    that long (KIP-219). The throttle time extends the deadlines of requests, and callers must wait
+    for `throttle` to end before they send more.
     """
 
     def __init__(self, address: tuple[str, int], client_id: str | None, traffic: Traffic) -> None:
@@ -55,11 +55,16 @@ class ClientChannel(SaslChannel):
 
     @property
     def awaits_only_lookups(self) -> bool:
-        """Whether any other broker could answer all that is in flight."""
+        """Whether all requests in flight are lookups that any other broker could answer."""
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
 
     def guard_idleness(self, max_idle_s: float, *, keepalive: bool) -> None:
-        """Close after `max_idle_s` without traffic, if that is positive, and without `on_close`."""
+        """Enable TCP keepalive if requested, and close the channel after `max_idle_s` without
+        traffic.
+
+        An idle close does not call `on_close`. If `max_idle_s` is not positive, the channel stays
+        open.
+        """
 
         def close_if_unused() -> None:
             transport = self._transport
@@ -73,7 +78,7 @@ class ClientChannel(SaslChannel):
             self._idle.watch(max_idle_s, close_if_unused)
 
     def note_throttle(self, throttle_time_ms: int) -> None:
-        """A response has named this time."""
+        """Apply the throttle time of a response and extend the deadlines of requests in flight."""
         if throttle_time_ms > 0:
             added_s = self.throttle.extend(throttle_time_ms)
             self._traffic.throttle_time_ms.value += round(added_s * 1000)
@@ -88,7 +93,7 @@ class ClientChannel(SaslChannel):
         read: Callable[[Buffer, int], tuple[R, int]],
         timeout_s: float,
     ) -> asyncio.Future[R]:
-        """As `Channel.call_encoded`; notes the response's throttle time."""
+        """Send a request like `Channel.call_encoded`, and apply the response's throttle time."""
 
         def read_throttle(frame: Buffer, position: int) -> tuple[R, int]:
             decoded = read(frame, position)
@@ -105,7 +110,6 @@ class ClientChannel(SaslChannel):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> None:
-        """As `Channel.submit`."""
         self._idle.used_at = now = self._loop.time()
         if self.throttle.until > now:
             timeout_s += self.throttle.until - now
@@ -118,7 +122,6 @@ class ClientChannel(SaslChannel):
             self._stall_timer = self._loop.call_later(_STALLED_AFTER_S, self._check_stall)
 
     def frame_received(self, frame: Buffer) -> None:
-        """As `Channel.frame_received`."""
         self._traffic.incoming_bytes.value += len(frame)
         self._idle.used_at = now = self._loop.time()
         if self._in_flight and (oldest := self._in_flight[0]).api_key not in _LONG_POLLS:
@@ -131,7 +134,7 @@ class ClientChannel(SaslChannel):
             return
         readable_at = max(self._in_flight[0].sent_at, self.throttle.until)
         due_in_s = readable_at + _STALLED_AFTER_S - self._loop.time()
-        if due_in_s < 0.002:  # loops fire timers a little early
+        if due_in_s < 0.002:  # Event loops can fire timers slightly early.
             self.on_stall(self)
             due_in_s = _STALLED_AFTER_S
         if self.closed is None:

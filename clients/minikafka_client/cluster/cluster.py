@@ -1,4 +1,7 @@
-"""The entry point to the cluster for all parts of a client. Deadlines are in loop time."""
+"""The object through which all parts of a client reach the cluster.
+
+Deadlines are absolute times on the event loop's clock.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +36,9 @@ T = TypeVar("T")
 
 
 class Cluster:
-    """Shared by all parts of one client; `start` before use, `close` after.
+    """The connections and the metadata of one client. Call `start` before use and `close` after.
 
-    Whatever needs a connection may raise AuthenticationError and Closed besides what it names.
+    Any method that needs a connection may also raise AuthenticationError or Closed.
     """
 
     def __init__(self, config: ClientConfig, metrics: Metrics | None = None) -> None:
@@ -52,19 +55,18 @@ class Cluster:
         self.scope = lifetime.scope
         self.nodes = metadata.nodes
         self.topics = metadata.topics
-        # Bound here because they are called for every batch.
+        # These methods are bound once because they are called for every batch.
         self.connected = self._connections.connected
         self.note_leader_epoch = metadata.note_leader_epoch
 
-    # --- life
+    # --- lifecycle
 
     async def start(self, timeout_s: float) -> None:
-        """Get the first metadata. Raises Timeout."""
+        """Connect and fetch the list of brokers. Raise Timeout if no broker responds in time."""
         await self.refresh([], timeout_s)
 
     @property
     def closed(self) -> bool:
-        """Whether `close` has been called."""
         return self._lifetime.closed
 
     async def close(self) -> None:
@@ -76,7 +78,8 @@ class Cluster:
         try:
             await self.scope.close()
         finally:
-            self._connections.close()  # opened meanwhile
+            # A task may have opened a connection while the scope was closing.
+            self._connections.close()
 
     # --- requests
 
@@ -90,11 +93,16 @@ class Cluster:
         at_most: int | None = None,
         patience_s: float | None = None,
     ) -> R:
-        """Send one request to a broker (None: any), without retries.
+        """Send one request to broker `node_id`, or to any broker if None, and return the response.
 
-        After `patience_s` without a response the connection is closed, by default after the request
-        timeout of the config. Raises NotConnected, Timeout, BrokerError(UNSUPPORTED_VERSION), and
-        ConfigError for a value that the protocol cannot carry.
+        The request is not retried. The connection is closed if no response arrives within
+        `patience_s`, which defaults to the request timeout.
+
+        Raises:
+            NotConnected: The connection failed.
+            Timeout: No response arrived in time.
+            BrokerError: The broker is too old for the request (`UNSUPPORTED_VERSION`).
+            ConfigError: A value in the request cannot be encoded.
         """
         channel = await self.channel(node_id, self.remaining(deadline))
         remaining = self.remaining(deadline)
@@ -124,7 +132,10 @@ class Cluster:
             raise NotConnected(f"{error}{hint if needs_hint else ''}") from error
 
     async def channel(self, node_id: int | None, timeout_s: float) -> ClientChannel:
-        """An open channel to a broker (None: any). Raises NotConnected, Timeout."""
+        """Return an open channel to broker `node_id`, or to any broker if None.
+
+        Raise NotConnected if connecting fails, and Timeout if it takes longer than `timeout_s`.
+        """
         if node_id is not None and (channel := self.connected(node_id)) is not None:
             return channel
         try:
@@ -134,17 +145,20 @@ class Cluster:
             raise Timeout(self.explain("no connection in time")) from None
 
     def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
-        """The task that connects to a broker, shared by all callers."""
+        """Start connecting to a broker and return the task, which concurrent callers share."""
         return self._connections.open_soon(node_id)
 
     # --- deadlines and retries
 
     def deadline(self, timeout_s: float | None = None) -> float:
-        """Loop time after `timeout_s`, by default the config's timeout of a whole call."""
+        """Return the loop time that is `timeout_s` from now. The default is `api_timeout_ms`."""
         return self._loop.time() + (self.config.api_timeout_s if timeout_s is None else timeout_s)
 
     def remaining(self, deadline: float) -> float:
-        """Seconds until the deadline. Raises Timeout when it has passed, Closed."""
+        """Return the seconds until `deadline`, or raise Timeout if it has passed.
+
+        Raise Closed if the client is closed.
+        """
         if self.closed:
             raise Closed("the client is closed")
         check_loop(self._loop)
@@ -154,13 +168,13 @@ class Cluster:
         return left
 
     def backoff(self) -> Backoff:
-        """The backoff between the attempts of one call."""
+        """Return a new backoff for the retries of one call."""
         return Backoff(self.random, self.config.retry_backoff_ms, self.config.retry_backoff_max_ms)
 
     async def pause(
         self, backoff: Backoff, deadline: float, cause: BaseException | None = None
     ) -> None:
-        """Wait before the next attempt. Without time for one, raises a Timeout with `cause`."""
+        """Sleep before a retry. Raise Timeout, chained to `cause`, if the deadline comes first."""
         if self.closed:
             raise Closed("the client is closed")
         delay, left = backoff.next_delay_s(), deadline - self._loop.time()
@@ -176,7 +190,8 @@ class Cluster:
     ) -> T:
         """Call `attempt` until it succeeds or raises an error that is not retriable.
 
-        Raises Timeout with the last reason; an attempt that the deadline cut short gives none.
+        At the deadline, raise a Timeout that names the last error. The error of an attempt that the
+        deadline itself interrupted is used only if there is no earlier error.
         """
         backoff = backoff or self.backoff()
         reason: ClientError | None = None
@@ -191,7 +206,11 @@ class Cluster:
             await self.pause(backoff, deadline, reason)
 
     def explain(self, text: str, topics: Iterable[str] = ()) -> str:
-        """`text`, the brokers that are not reached or that throttle, and these topics' problems."""
+        """Extend an error message with its likely causes.
+
+        The causes are unreachable brokers, brokers that throttle the client, and metadata errors of
+        `topics`.
+        """
         brokers = [*self._connections.reachability.reasons(), *self._connections.throttles()]
         reasons = [*brokers, *map(self._metadata.problem, topics)]
         return "; ".join([text, *(each for each in reasons if each and each not in text)])
@@ -201,9 +220,10 @@ class Cluster:
     async def refresh(
         self, topics: Iterable[str] | None, timeout_s: float, *, create: bool = True
     ) -> None:
-        """Update the metadata of the brokers and these topics (None: all). Raises Timeout.
+        """Fetch the metadata of the brokers and of `topics`, or of all topics if None.
 
-        With `create` the broker may create missing topics, unless the config forbids it.
+        With `create`, the broker may create missing topics unless `allow_auto_create_topics` is
+        off. Raise Timeout if no broker responds in time.
         """
         wanted = None if topics is None else frozenset(topics)
         deadline = self.deadline(timeout_s)
@@ -220,7 +240,10 @@ class Cluster:
         await self.retry(attempt, deadline)
 
     async def topic(self, name: str, deadline: float, *, create: bool = True) -> TopicInfo:
-        """Fresh metadata of a topic, once it has partitions. Raises BrokerError, Timeout."""
+        """Fetch a topic's metadata, retrying until the topic has partitions.
+
+        Raise BrokerError for an error that is not retriable, and Timeout at the deadline.
+        """
 
         async def attempt() -> TopicInfo:
             await self.refresh([name], self.remaining(deadline), create=create)
@@ -235,29 +258,32 @@ class Cluster:
     def watch(
         self, topics: Callable[[], Iterable[str] | None], on_change: Callable[[TopicChange], None]
     ) -> None:
-        """Keep the topics that `topics()` names (None: all) fresh, without creating any.
+        """Keep the metadata of some topics up to date in the background, without creating them.
 
-        `on_change` is called after every refresh, for each topic that has changed, watched or not.
+        `topics()` returns their names, or None for all topics. After every refresh, `on_change` is
+        called for each topic that has changed, whether or not it is watched.
         """
         self._updater.watch(Watcher(topics, on_change))
 
     def refresh_soon(self) -> None:
-        """Refresh the watched topics in the background; calls in quick succession count once."""
+        """Schedule a background refresh of the watched topics. Rapid calls share one refresh."""
         self._updater.refresh_soon()
 
     @property
     def controller_id(self) -> int:
-        """The broker that takes requests for the controller, -1 if unknown."""
+        """The id of a broker that accepts requests for the controller, or -1 if unknown."""
         return self._metadata.controller_id
 
     def leader(self, topic: str, partition: int) -> int:
-        """The leader's node id, -1 if unknown."""
+        """Return the node id of a partition's leader, or -1 if it is unknown."""
         found = self._metadata.partition(topic, partition)
         return -1 if found is None else found.leader
 
     def leader_epoch(self, topic: str, partition: int) -> int:
-        """The leader epoch, -1 if unknown. A broker refuses a request with another epoch than its
-        own, so a deposed leader cannot answer from an outdated log (KIP-320).
+        """Return a partition's leader epoch, or -1 if it is unknown.
+
+        A broker rejects a request whose epoch differs from the broker's, so a former leader cannot
+        answer from an outdated log (KIP-320).
         """
         found = self._metadata.partition(topic, partition)
         return -1 if found is None else found.leader_epoch

@@ -1,8 +1,9 @@
-"""A client's connections, by node id.
+"""Manages a client's connections to the brokers, by node id.
 
-After a failed attempt the client waits before the next one to that broker, each time twice as long
-(`reconnect_backoff_ms` to `reconnect_backoff_max_ms`). A request for any broker falls back on the
-bootstrap addresses, so a cluster whose brokers have all moved is found again (KIP-899).
+After a failed attempt, the client waits before it connects to the same broker again. The wait
+doubles from `reconnect_backoff_ms` up to `reconnect_backoff_max_ms`. A request that any broker can
+serve falls back to the bootstrap addresses, so the client finds a cluster again even if all its
+brokers have moved (KIP-899).
 """
 
 from __future__ import annotations
@@ -24,18 +25,20 @@ from minikafka_client.errors import AuthenticationError, ClientError, NotConnect
 from minikafka_client.observability.metrics import Metrics
 
 COORDINATOR: Final = -1_000
-"""`COORDINATOR - node_id` as node id means a second connection to that broker, for its coordinator.
+"""The key `COORDINATOR - node_id` selects a second connection to a broker, which is used for
+coordinator requests.
 """
 _ANY: Final = -1
-"""The node id of a connection to any broker, for which no metadata is needed."""
+"""The key of a connection to an arbitrary broker, which can be opened without metadata."""
 _HEAD_START_S: Final = 0.5
-"""How long an address may stay silent before the next one is tried alongside it."""
+"""How long the client waits for one address before it also tries the next."""
 
 
 class Connections:
-    """The open channels and the attempts to open one; `nodes` is kept current by the metadata.
+    """A client's open channels and its connection attempts in progress.
 
-    `on_lost` is called when a connection ends, `on_unreachable` when a broker cannot be connected.
+    The metadata updater keeps `nodes` current. `on_lost` is called when a connection closes, and
+    `on_unreachable` when a connection to a broker cannot be opened.
     """
 
     on_lost: Callable[[], None]
@@ -66,18 +69,24 @@ class Connections:
         )
 
     def connected(self, node_id: int) -> ClientChannel | None:
-        """The open channel to a broker, None if there is none."""
+        """Return the open channel to a broker, or None if there is none."""
         channel = self._channels.get(node_id)
         return channel if channel is not None and channel.closed is None else None
 
     async def channel(self, node_id: int | None) -> ClientChannel:
-        """An open channel to a broker (None: any). Raises NotConnected, AuthenticationError."""
+        """Return an open channel to broker `node_id`, or to any broker if None.
+
+        Raise NotConnected or AuthenticationError if a new connection is needed and fails.
+        """
         if node_id is None:
             return self._least_loaded() or await shared_result(self.open_soon(_ANY))
         return self.connected(node_id) or await shared_result(self.open_soon(node_id))
 
     def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
-        """The task that connects to a broker, shared by all callers. Raises Closed."""
+        """Start connecting to a broker and return the task, which concurrent callers share.
+
+        Raise Closed if the client is closed.
+        """
         task = self._opening.get(node_id)
         if task is None or task.done():
             opening = self._open_any() if node_id == _ANY else self._open(node_id)
@@ -85,7 +94,7 @@ class Connections:
         return task
 
     def throttles(self) -> list[str]:
-        """A sentence for each broker that holds this client back now."""
+        """Return a message for each broker that is currently throttling this client."""
         now = self._loop.time()
         return [
             f"{each.address[0]}:{each.address[1]} throttles this client for another "
@@ -95,7 +104,7 @@ class Connections:
         ]
 
     def drop_outdated(self) -> None:
-        """Close the channels to brokers that have left the cluster or have another address."""
+        """Close the channels to brokers that have left the cluster or changed their address."""
         for key, channel in list(self._channels.items()):
             node = self._nodes.get(_node_id(key))
             if key != _ANY and (node is None or (node.host, node.port) != channel.address):
@@ -103,7 +112,9 @@ class Connections:
                 channel.close("no longer the address of this broker")
 
     def rebootstrap(self) -> None:
-        """Start over from the bootstrap addresses, with the next one first."""
+        """Close all channels and rotate the bootstrap addresses, so that the next one is tried
+        first.
+        """
         self._bootstrap.append(self._bootstrap.pop(0))
         self._close_channels()
 
@@ -126,7 +137,10 @@ class Connections:
         return sorted(usable, key=lambda channel: (channel.throttle.until, channel.in_flight))
 
     def _least_loaded(self) -> ClientChannel | None:
-        """A broker responds in order, so a request must not queue behind a fetch or a produce."""
+        """Return an idle channel, else the spare channel to any broker, else None.
+
+        A broker responds in order, so a request should not queue behind a Fetch or Produce request.
+        """
         usable = self._by_load()
         if usable and not (usable[0].in_flight or usable[0].throttle.until):
             return usable[0]
@@ -170,7 +184,10 @@ class Connections:
         return winner.result()
 
     async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:
-        """A loser runs to its end, so that the log tells the truth about its address."""
+        """Connect to one candidate address, and keep the channel if it is the first to open.
+
+        Slower attempts are not cancelled, so that the log reports their addresses accurately.
+        """
         channel = await self._dial(address)
         if winner.done():
             channel.close()
@@ -189,7 +206,8 @@ class Connections:
         label = f"{address[0]}:{address[1]}"
         for node in self._nodes.values():
             if (node.host, node.port) == address:
-                # People search their own configuration in vain for an advertised address.
+                # Name the origin of an advertised address, which users will not find in their own
+                # settings.
                 origin = "" if address in self._bootstrap else " (its advertised.listeners)"
                 label = f"broker {node.node_id} at {label}{origin}"
                 break
@@ -198,7 +216,10 @@ class Connections:
         return channel
 
     def _stalled(self, label: str, channel: ClientChannel) -> None:
-        """Look for new leaders while a broker is silent, not only after the request timeout."""
+        """Probe a broker whose response is overdue, and refresh the metadata if the broker is down.
+
+        This finds new leaders without waiting for the request timeout.
+        """
         self._dialer.probe_soon(channel.address, label)
         if self.reachability.is_down(channel.address) and len(self._nodes) > 1:
             self.on_unreachable()

@@ -1,4 +1,4 @@
-"""Opens a connection to an address: TCP, TLS, ApiVersions, SASL. Says why if it cannot."""
+"""Opens a connection (TCP, TLS, ApiVersions and SASL) and explains why an attempt failed."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ logger = logging.getLogger("minikafka_client")
 SOFTWARE: Final = ("minikafka-client", __version__)
 _PROBE_INTERVAL_S: Final = 10.0
 _MIN_SHARE_S: Final = 2.0
-"""However many addresses a host has, the first ones get time for a TLS handshake."""
+"""The time that each of a host's first IP addresses gets, enough for a TLS handshake."""
 
 
 class Dialer:
-    """Opens a client's connections, keeps them authenticated, and reports to `reachability`."""
+    """Opens and re-authenticates a client's connections, and reports outcomes to `reachability`."""
 
     def __init__(
         self, config: ClientConfig, lifetime: Lifetime, reachability: Reachability, metrics: Metrics
@@ -48,9 +48,10 @@ class Dialer:
         self._renewed = metrics.counter("successful-reauthentication-total")
 
     async def dial(self, address: Address, label: str) -> ClientChannel:
-        """A channel that is ready for requests; `label` names the address in messages.
+        """Connect, authenticate, and return a channel that is ready for requests.
 
-        Raises NotConnected, AuthenticationError.
+        `label` identifies the address in messages. Raise NotConnected or AuthenticationError on
+        failure.
         """
         self._reachability.trying(address, label)
         try:
@@ -67,7 +68,7 @@ class Dialer:
         return channel
 
     async def _connect(self, address: Address) -> ClientChannel:
-        """Try the host's addresses in turn, each for a share of the time (KIP-302)."""
+        """Try the host's IP addresses in sequence, dividing the timeout among them (KIP-302)."""
         config, tls, now = self._config, self._config.security.tls, asyncio.get_running_loop().time
         new_channel = partial(ClientChannel, address, config.client_id, self._traffic)
         deadline = now() + config.connect_timeout_s
@@ -85,7 +86,8 @@ class Dialer:
             else:
                 self._last_ips[address] = ip
                 return channel
-        # An address where something listens tells more than one that refuses.
+        # An error from an address that has a listener is more informative than a refused
+        # connection.
         failures.sort(key=lambda error: error.refused)
         reasons = {diagnose(each, address, uses_tls=tls is not None): each for each in failures}
         reason = min(reasons, key=lambda each: each.retriable)
@@ -110,14 +112,16 @@ class Dialer:
         try:
             await self._authenticate(channel, busy_s)
         except ClientError as error:
-            # If the cause lasts, the next connection raises it to the caller.
+            # If the problem persists, the next connection attempt raises it to the caller.
             logger.warning("%s:%d: re-authentication failed: %s", *channel.address, error)
         else:
             self._renewed.value += 1
 
     def probe_soon(self, address: Address, label: str) -> None:
-        """Tell a slow request from a frozen or vanished broker, which closes no connection: a live
-        one answers on a new connection at once.
+        """Check in the background whether a broker responds on a new connection.
+
+        A frozen or unreachable broker does not close its connections, so only a probe can
+        distinguish it from a slow request.
         """
         if address not in self._probed and not self._lifetime.closed:
             self._probed.add(address)
@@ -136,7 +140,7 @@ class Dialer:
 
 
 async def _resolve(address: Address, deadline: float) -> list[str]:
-    """The IP addresses of a host, looked up anew each time. Raises NotConnected."""
+    """Resolve a host name to IP addresses, without caching. Raise NotConnected on failure."""
     with contextlib.suppress(ValueError):
         ip_address(address[0])
         return [address[0]]
@@ -146,6 +150,6 @@ async def _resolve(address: Address, deadline: float) -> list[str]:
     except (OSError, UnicodeError) as error:
         reason = getattr(error, "strerror", None) or str(error) or "no answer"
         raise NotConnected(f"the host name cannot be resolved ({reason})") from error
-    # The fourth part of an IPv6 address is the interface of a link-local one.
+    # The fourth item of an IPv6 socket address is the interface of a link-local address.
     ips = (f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found)
     return list(dict.fromkeys(ips))

@@ -1,4 +1,4 @@
-"""Gateways forget a silent connection and tell neither end: it is kept alive, or closed first."""
+"""TCP keepalive and the idle timeout, which guard against gateways that drop idle connections."""
 
 import asyncio
 import contextlib
@@ -7,14 +7,16 @@ from collections.abc import Callable
 from typing import Final
 
 _KEEPALIVE: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
-"""Seconds until the first probe (macOS has the second name) and between probes, and their count.
-Systems wait two hours by default; load balancers forget a connection after four minutes or so."""
+"""The seconds before the first probe (`TCP_KEEPALIVE` on macOS), the seconds between probes, and
+the number of probes. Operating systems wait two hours by default, but load balancers drop an idle
+connection after about four minutes.
+"""
 _TIMER_SLACK_S: Final = 0.002
 
 
 def keep_alive(transport: asyncio.BaseTransport) -> None:
-    """Have the system send TCP keepalive probes."""
-    # A connection that has just been reset has no socket, or one that takes no options.
+    """Enable TCP keepalive probes on the transport's socket."""
+    # A connection that was just reset may have no socket, or a socket that rejects options.
     if transport.is_closing() or not (sock := transport.get_extra_info("socket")):
         return
     with contextlib.suppress(OSError):
@@ -25,7 +27,10 @@ def keep_alive(transport: asyncio.BaseTransport) -> None:
 
 
 class IdleTimer:
-    """Its owner sets `used_at`, in loop time; one timer follows that at its own pace."""
+    """Detects that a connection is idle.
+
+    The owner sets `used_at` to the loop time on every use, which is cheaper than resetting a timer.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -33,7 +38,7 @@ class IdleTimer:
         self._timer: asyncio.TimerHandle | None = None
 
     def watch(self, max_idle_s: float, on_idle: Callable[[], object]) -> None:
-        """Call `on_idle` whenever there was no use for so long, until `stop`."""
+        """Call `on_idle` each time `max_idle_s` passes without any use, until `stop` is called."""
         now = self._loop.time()
         is_idle = now + _TIMER_SLACK_S >= self.used_at + max_idle_s and self._timer is not None
         due = (now if is_idle else self.used_at) + max(max_idle_s, _TIMER_SLACK_S)
@@ -42,6 +47,5 @@ class IdleTimer:
             on_idle()
 
     def stop(self) -> None:
-        """Call nothing more."""
         if self._timer is not None:
             self._timer.cancel()

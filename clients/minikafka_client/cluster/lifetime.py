@@ -1,4 +1,4 @@
-"""The background tasks of a client, which all end when it is closed."""
+"""Runs a client's background tasks and cancels them when the client is closed."""
 
 import asyncio
 import logging
@@ -15,9 +15,9 @@ logger = logging.getLogger("minikafka_client")
 
 
 class Lifetime:
-    """Owns the client's task scope, and knows whether the client is closed.
+    """A client's task scope and its closed flag.
 
-    Its tasks serve all callers, so they get the context variables of none of them.
+    Background tasks serve all callers, so they do not inherit any caller's context variables.
     """
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class Lifetime:
         self.scope = Scope("minikafka-client", _task_failed, copy_context())
 
     def spawn(self, coroutine: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
-        """Start a task. Raises Closed."""
+        """Start a background task. Raise Closed if the client is closed."""
         if self.closed:
             coroutine.close()
             raise Closed("the client is closed")
@@ -33,9 +33,9 @@ class Lifetime:
 
 
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:
-    """Raises ClientError unless the caller may touch a client that was started on this loop.
+    """Raise ClientError if a client that was started on `loop` is used from another loop or thread.
 
-    Elsewhere it would wait for ever, or write into sockets that it shares with its parent process.
+    Such a call would hang, or after a fork would write to sockets shared with the parent process.
     """
     running = asyncio._get_running_loop()
     if running is not loop and (running is not None or loop.is_running() or loop.is_closed()):
@@ -46,7 +46,10 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
 
 
 async def shared_result(task: asyncio.Task[T]) -> T:
-    """Await a task without passing a cancellation on to it. Raises what it raised, or Closed."""
+    """Await a shared task without cancelling it if the caller is cancelled.
+
+    Raise the task's exception, or Closed if the task itself was cancelled.
+    """
     await asyncio.wait([task])
     if task.cancelled():
         raise Closed("the client was closed")
@@ -54,6 +57,6 @@ async def shared_result(task: asyncio.Task[T]) -> T:
 
 
 def _task_failed(name: str, failure: BaseException) -> None:
-    # A ClientError is raised in whoever awaits the task.
+    # A ClientError needs no log line, because it is raised in the callers that await the task.
     if not isinstance(failure, ClientError):
         logger.error("%s failed", name, exc_info=failure)

@@ -1,9 +1,11 @@
-"""What a client believes about brokers, topics and leaders, given the responses it has seen.
+"""A client's cache of brokers, topics and leaders, built from Metadata responses.
 
-Any broker may answer from outdated metadata, so a leader epoch never goes back (KIP-320). But an
-epoch can also be too high for good: it was committed for an earlier topic of the same name, or the
-cluster was restored from a backup. Such a partition is *disputed* until a broker confirms the epoch
-or all of them deny it. This module does no I/O; times are loop time in seconds.
+Any broker may respond with outdated metadata, so the cache never lowers a leader epoch (KIP-320).
+However, a cached epoch can also be permanently too high: it may have been committed for an earlier
+topic of the same name, or the cluster may have been restored from a backup. Such a partition is
+*disputed* until one broker confirms the epoch or all brokers deny it.
+
+This module does no I/O. Times are event loop times in seconds.
 """
 
 from collections.abc import Iterable
@@ -18,15 +20,22 @@ from minikafka.protocol.messages.metadata import (
 )
 
 PROPAGATION_S: Final = 1.0
-"""Brokers in touch with the controller have heard of a change by then."""
+"""The time within which brokers that are connected to the controller learn of a change."""
 _ABSENT_REPLICA_S: Final = 30.0
-"""How long a disputed epoch is kept if a replica, which might confirm it, is not in the cluster."""
+"""How long a disputed epoch is kept while a replica that might confirm it is offline."""
 _DELETED_TOPICS_KEPT: Final = 1024
 _NO_ID: Final = UUID(int=0)
 
 
 class Node(NamedTuple):
-    """A broker's address."""
+    """A broker and its advertised address.
+
+    Attributes:
+        node_id: The id of the broker.
+        host: The advertised host name.
+        port: The advertised port.
+        rack: The broker's `broker.rack`, or None.
+    """
 
     node_id: int
     host: str
@@ -35,7 +44,16 @@ class Node(NamedTuple):
 
 
 class PartitionInfo(NamedTuple):
-    """`leader` is -1 if there is none."""
+    """The leader and the replicas of one partition.
+
+    Attributes:
+        partition: The partition number.
+        leader: The node id of the leader, or -1 if there is none.
+        leader_epoch: The leader epoch, or -1 if unknown.
+        replicas: The node ids of all replicas, with the preferred leader first.
+        isr: The node ids of the in-sync replicas.
+        offline_replicas: The node ids of the replicas that are offline.
+    """
 
     partition: int
     leader: int
@@ -46,7 +64,7 @@ class PartitionInfo(NamedTuple):
 
 
 class TopicInfo(NamedTuple):
-    """`error_code` is not 0 if the broker has no metadata of the topic."""
+    """The cached metadata of a topic. `error_code` is set if the broker could not describe it."""
 
     name: str
     topic_id: UUID
@@ -56,9 +74,9 @@ class TopicInfo(NamedTuple):
 
 
 class TopicChange(NamedTuple):
-    """A topic appeared, vanished, or has another id, error or number of partitions.
+    """A notice that a topic appeared, disappeared, or changed its id, error or partition count.
 
-    `deleted` may be the view of a lagging broker; the topic then returns without `recreated`.
+    A lagging broker can wrongly cause `deleted`. The topic then reappears without `recreated`.
     """
 
     name: str
@@ -76,18 +94,21 @@ class Metadata:
         self.cluster_id: str | None = None
         self.controller_id = -1
         self.disputed_since: dict[tuple[str, int], float] = {}
-        self._early_epochs: dict[tuple[str, int], int] = {}  # noted before the partition was known
+        # Epochs that were noted before their partition was known.
+        self._early_epochs: dict[tuple[str, int], int] = {}
         self._denied_epochs: dict[tuple[str, int], int] = {}
         self._replaced_at: dict[UUID, float] = {}
         self._deleted: dict[str, TopicInfo] = {}
 
     def partition(self, topic: str, partition: int) -> PartitionInfo | None:
-        """None if the partition is unknown."""
+        """Return the metadata of a partition, or None if the partition is unknown."""
         info = self.topics.get(topic)
         return None if info is None else info.partitions.get(partition)
 
     def problem(self, topic: str) -> str | None:
-        """Why some or all of the topic cannot be used, if a broker has said so."""
+        """Return a message that says why a topic is not fully usable, or None if no problem is
+        known.
+        """
         info = self.topics.get(topic)
         if info is None:
             return None
@@ -102,10 +123,11 @@ class Metadata:
         return f"{topic}-{leaderless[0]}{others}: LEADER_NOT_AVAILABLE"
 
     def note_leader_epoch(self, topic: str, partition: int, epoch: int) -> None:
-        """A record or a committed offset has this leader epoch.
+        """Note the leader epoch of a fetched record or a committed offset.
 
-        If it is newer than the known one, the known leader may lack records without their being
-        lost. The leader is then unknown until newer metadata arrives, if that has epochs.
+        If this epoch is newer than the cached one, the cached leader is stale and may lack records
+        that its successor has. The leader is then treated as unknown until newer metadata arrives.
+        Nothing changes if the cached metadata has no epochs.
         """
         known = self.partition(topic, partition)
         if known is None:
@@ -118,12 +140,15 @@ class Metadata:
     def update(
         self, response: MetadataResponse, now: float, *, all_topics: bool = False
     ) -> list[TopicChange]:
-        """Merge a response; with `all_topics`, the topics that it lacks are deleted."""
+        """Merge a Metadata response into the cache and return the topics that changed.
+
+        With `all_topics`, cached topics that are missing from the response are treated as deleted.
+        """
         self.cluster_id, self.controller_id = response.cluster_id, response.controller_id
         self.nodes.clear()
         for broker in response.brokers:
             self.nodes[broker.node_id] = Node(broker.node_id, broker.host, broker.port, broker.rack)
-        # Not for ever: the id that was seen first may have been the newer one.
+        # A replaced topic id is ignored only briefly, because it may really be the newer id.
         self._replaced_at = {
             topic_id: at for topic_id, at in self._replaced_at.items() if now < at + PROPAGATION_S
         }
@@ -137,8 +162,10 @@ class Metadata:
         return [change for change in changes if change is not None]
 
     def deny_epochs(self, answered: Iterable[int], asked_at: float) -> list[tuple[str, int]]:
-        """Give up the epochs that are still disputed after these brokers were asked, if that is all
-        of them. Returns the partitions, which take their leader from the next response.
+        """Drop the disputed epochs that no broker has confirmed, and return their partitions.
+
+        Nothing is dropped unless `answered` includes every broker. The returned partitions take
+        their leader from the next response.
         """
         witnesses = set(answered)
         if not witnesses >= self.nodes.keys():
@@ -165,11 +192,11 @@ class Metadata:
         info = TopicInfo(name, topic.topic_id, topic.is_internal, {}, code)
         recreated = False
         if known is not None and code:
-            # The broker may be wrong, so id and epochs are kept, but no leader is trusted.
+            # The broker may be wrong, so the topic id and the epochs are kept, but not the leaders.
             kept = {number: each._replace(leader=-1) for number, each in known.partitions.items()}
             info = known._replace(partitions=kept, error_code=code)
         elif known is not None and known.topic_id == info.topic_id:
-            info.partitions.update(known.partitions)  # a topic never loses partitions
+            info.partitions.update(known.partitions)  # A topic never loses partitions.
         elif known is not None and _NO_ID not in (known.topic_id, info.topic_id):
             recreated = True
             self._replaced_at[known.topic_id] = now

@@ -1,4 +1,4 @@
-"""Tells the log which broker cannot be reached, and why, while a client goes on trying."""
+"""Logs which brokers cannot be reached, and why, while the client keeps retrying."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from typing import Final
 logger = logging.getLogger("minikafka_client")
 
 TOLD_AFTER_S: Final = 1.0
-"""A broker that restarts is often back by then."""
+"""The delay before an unreachable address is logged. A restarting broker is often back by then."""
 _FORGOTTEN_AFTER_S: Final = 60.0
-"""An address that has not been tried for this long no longer explains anything."""
+"""An address that has not been tried for this long is no longer mentioned in error messages."""
 
 Address = tuple[str, int]
 
 
 class _Outage:
-    """An address that has not answered since it was tried; `timer` is None once that is logged."""
+    """An address that has not responded yet. `timer` is None once the warning has been logged."""
 
     __slots__ = ("label", "reason", "timer", "tried_at")
 
@@ -29,14 +29,14 @@ class _Outage:
 
 
 class Reachability:
-    """Warns once of each address that is not reached in time, and says when it is again."""
+    """Logs one warning when an address stays unreachable, and a message when it recovers."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._outages: dict[Address, _Outage] = {}
 
     def trying(self, address: Address, label: str) -> None:
-        """An attempt begins; `label` is what to call the address in messages."""
+        """Record the start of a connection attempt. `label` identifies the address in messages."""
         self._forget_old()
         if address not in self._outages:
             timer = self._loop.call_later(TOLD_AFTER_S, self._warn, address)
@@ -44,12 +44,12 @@ class Reachability:
         self._outages[address].tried_at = self._loop.time()
 
     def failed(self, address: Address, reason: str) -> None:
-        """An attempt has failed."""
+        """Record why a connection attempt failed."""
         if address in self._outages:
             self._outages[address].reason = reason
 
     def reached(self, address: Address) -> None:
-        """The broker answers."""
+        """Record that the address has responded, which ends its outage."""
         outage = self._outages.pop(address, None)
         if outage is None:
             return
@@ -59,17 +59,17 @@ class Reachability:
             outage.timer.cancel()
 
     def is_down(self, address: Address) -> bool:
-        """Whether the address has been reported as unreachable."""
+        """Return whether the address has been logged as unreachable and has not recovered."""
         outage = self._outages.get(address)
         return outage is not None and outage.timer is None
 
     def reasons(self) -> list[str]:
-        """`label: reason` for each address that is not reached."""
+        """Return a `label: reason` message for each address that has not been reached."""
         self._forget_old()
         return [f"{outage.label}: {outage.reason}" for outage in self._outages.values()]
 
     def close(self) -> None:
-        """Log nothing more."""
+        """Cancel the warnings that have not been logged yet."""
         for outage in self._outages.values():
             if outage.timer is not None:
                 outage.timer.cancel()

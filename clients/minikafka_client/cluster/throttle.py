@@ -1,10 +1,12 @@
-"""The time for which a broker reads nothing from a connection, to enforce a quota (KIP-219)."""
+"""Tracks how long a broker stops reading from a connection to enforce a quota (KIP-219)."""
 
 import asyncio
 
 
 class Throttle:
-    """Of one connection. `until` is its end in loop time, 0 when there is none."""
+    """The throttling of one connection. `until` is the loop time at which it ends, or 0 if
+    inactive.
+    """
 
     def __init__(self) -> None:
         self.until = 0.0
@@ -13,7 +15,7 @@ class Throttle:
         self._ended = asyncio.Event()
 
     def extend(self, throttle_time_ms: int) -> float:
-        """A response has named this time; returns the seconds that it adds."""
+        """Throttle for at least `throttle_time_ms` from now, and return the added seconds."""
         now = self._loop.time()
         added_s = now + throttle_time_ms / 1000 - max(now, self.until)
         if added_s <= 0:
@@ -26,13 +28,13 @@ class Throttle:
         return added_s
 
     def end(self) -> None:
-        """The time is over, or the connection."""
+        """Stop throttling and wake the waiting callers."""
         if self._timer is not None:
             self._timer.cancel()
         self.until = 0.0
         self._ended.set()
 
     async def wait(self) -> None:
-        """Return when requests may be sent."""
+        """Wait until the connection is no longer throttled."""
         while self.until:
             await self._ended.wait()

@@ -1,7 +1,8 @@
-"""Fetches metadata, and decides when the client looks at its cluster again.
+"""Fetches metadata and decides when to refresh it.
 
-It looks when a caller asks, after a connection was lost or refused, every `metadata_max_age_ms`,
-and with backoff while a watched topic is missing or has a partition without a leader.
+The metadata is refreshed on request, after a connection is lost or refused, and every
+`metadata_max_age_ms`. It is also refreshed, with backoff, while a watched topic is missing or has a
+partition without a leader.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ from minikafka_client.errors import BrokerError, ClientError, NotConnected
 logger = logging.getLogger("minikafka_client")
 
 _ALL_TOPICS_MAX_AGE_S: Final = 5.0
-"""Nothing but a refresh shows a new topic that matches a pattern."""
+"""The refresh interval for pattern subscriptions, which find new topics only by refreshing."""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
 _RELIABLE_EPOCHS_SINCE: Final = 9
 """Before Kafka 2.4 brokers report outdated leader epochs during a reassignment (KAFKA-9212)."""
@@ -38,14 +39,14 @@ Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[M
 
 
 class Watcher(NamedTuple):
-    """`topics()` returns the names that must stay fresh, None for all."""
+    """A subscriber to metadata changes. `topics()` returns topic names, or None for all."""
 
     topics: Callable[[], Iterable[str] | None]
     on_change: Callable[[TopicChange], None]
 
 
 class MetadataUpdater:
-    """Owns the metadata requests in flight and the background tasks that send more."""
+    """Sends Metadata requests and runs the background tasks that keep the metadata current."""
 
     def __init__(
         self,
@@ -72,7 +73,9 @@ class MetadataUpdater:
         connections.on_lost = self._connection_lost
 
     async def fetch(self, topics: Topics, deadline: float, *, create: bool) -> None:
-        """One attempt, shared with callers that ask for the same. Raises ClientError."""
+        """Send one Metadata request, or join an identical one in flight. Raise ClientError on
+        failure.
+        """
         key = (topics, create)
         task = self._requests.get(key)
         if task is None:
@@ -81,7 +84,7 @@ class MetadataUpdater:
         await shared_result(task)
 
     def watch(self, watcher: Watcher) -> None:
-        """Keep the watcher's topics fresh from now on."""
+        """Add a watcher and keep the metadata of its topics up to date."""
         self._watchers.append(watcher)
         self._ensure_running(self._keep_fresh)
         if self._watched() is None or self._has_problems():
@@ -124,7 +127,8 @@ class MetadataUpdater:
                 partition.leader_epoch = -1
         if response.error_code not in (ErrorCode.NONE, ErrorCode.REBOOTSTRAP_REQUIRED):
             raise BrokerError(response.error_code, "Metadata")
-        if response.error_code or not response.brokers:  # KIP-1102
+        # The broker wants the client to bootstrap again (KIP-1102).
+        if response.error_code or not response.brokers:
             self._connections.rebootstrap()
             raise NotConnected("the broker that answered is not part of a running cluster")
         self._apply(response, all_topics=topics is None)
@@ -158,7 +162,7 @@ class MetadataUpdater:
         return frozenset(names)
 
     def _has_problems(self) -> bool:
-        """Whether a watched topic is not fully usable. Logs a problem once if it lasts."""
+        """Return whether a watched topic is not fully usable, and log each lasting problem once."""
         now = self._loop.time()
         watched = sorted(self._watched() or ())
         earlier, self._warn_at = self._warn_at, {}
@@ -183,7 +187,7 @@ class MetadataUpdater:
             try:
                 await self.fetch(self._watched(), deadline, create=False)
             except ClientError as error:
-                # Reachability warns of the cause, and calls that need the broker raise it.
+                # `Reachability` logs the cause, and calls that need the broker raise it.
                 logger.debug("metadata refresh failed: %s", error)
                 self._connection_lost()
 
@@ -192,7 +196,7 @@ class MetadataUpdater:
         return min(age_s, _ALL_TOPICS_MAX_AGE_S) if self._watched() is None else age_s
 
     async def _settle_disputes(self) -> None:
-        """Ask every broker about leader epochs that are newer than the ones reported."""
+        """Query every broker about cached leader epochs that are newer than the reported ones."""
         metadata = self._metadata
         while metadata.disputed_since:
             await asyncio.sleep(1.05 * PROPAGATION_S)
@@ -213,7 +217,7 @@ class MetadataUpdater:
                 await self._hear(None, topics)
 
     async def _hear(self, node_id: int | None, topics: Topics) -> bool:
-        """Whether the broker has answered."""
+        """Fetch metadata from one broker and return whether that succeeded."""
         try:
             deadline = self._loop.time() + self._config.request_timeout_s
             await self._fetch_from(node_id, topics, deadline)

@@ -1,8 +1,8 @@
-"""Requests for brokers of any release from Kafka 2.1 on (KIP-896).
+"""Support for brokers of every release since Kafka 2.1 (KIP-896).
 
-A request whose fields differ between versions is a function of the version that its connection has
-agreed on. It leaves out what is only a refinement. What the caller has asked for is never left out:
-the call fails, by `unsupported`.
+A request whose fields differ between API versions is written as a function of the negotiated
+version. The function may omit optional refinements for an old broker. If the broker lacks something
+that the caller asked for, the function raises the error from `unsupported`.
 """
 
 from collections.abc import Callable
@@ -16,5 +16,5 @@ Request: TypeAlias = Message | Callable[[int], Message]
 
 
 def unsupported(api: str, what: str) -> BrokerError:
-    """The error for what a broker's version of an API cannot do."""
+    """Return an `UNSUPPORTED_VERSION` error that says what an old broker cannot do."""
     return BrokerError(ErrorCode.UNSUPPORTED_VERSION, api, f"the broker is too old: {what}")

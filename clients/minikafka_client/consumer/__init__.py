@@ -1,14 +1,14 @@
-"""The consumer. Each question is decided in one module:
+"""The consumer and its parts.
 
-partition_state, subscription_state   where is each partition, and what is buffered?
-leases                                which records is the application still working on?
-error_queue                           who hears of a failure in the background?
-topics                                which topics and partitions are there now?
-positions, fetcher, completed_fetch   where does reading begin, and what comes next?
-stalls                                which partitions stand still, and why?
-reader                                what does the application get?
-committer, hooks, handover            what is committed, and how do partitions change hands?
-group_member, runtime                 how does all this start and end?
+partition_state, subscription_state   the position and the buffer of each partition
+leases                                the records that the application is processing
+error_queue                           how background failures reach the application
+topics                                the subscribed topics and their partitions
+positions, fetcher, completed_fetch   looking up start offsets and fetching records
+stalls                                the partitions that make no progress, and why
+reader                                returning records to the application
+committer, hooks, handover            commits and the handover of partitions
+group_member, runtime                 starting and closing all these parts
 """
 
 from minikafka_client.consumer.consumer import Consumer

@@ -1,4 +1,4 @@
-"""Commits a consumer's offsets: in order, across rebalances, and only for its own partitions."""
+"""Commits a consumer's offsets in order, across rebalances, and only for partitions it owns."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ _TOPIC_IS_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN
 _REBALANCING: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.STALE_MEMBER_EPOCH)
 _NO_MEMBER: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
 _UNKNOWN_TOPIC_ATTEMPTS: Final = 3
-"""The coordinator may hear of a new topic a little later than its leaders."""
+"""The coordinator may learn of a new topic slightly later than the topic's leaders do."""
 
 
 class PendingOffset(NamedTuple):
-    """An offset to commit, and the partition (if assigned) as it was when the offset was chosen."""
+    """An offset to commit, with the version and topic id of its partition when it was chosen."""
 
     offset: int
     state: PartitionState | None
@@ -42,7 +42,7 @@ class PendingOffset(NamedTuple):
 
     @classmethod
     def of(cls, offset: int, state: PartitionState | None, explicit: bool = False) -> PendingOffset:
-        """An offset that is chosen now."""
+        """Create a pending offset that records the partition's current version and topic id."""
         if state is None:
             return cls(offset, None, 0, None, explicit)
         return cls(offset, state, state.version, state.topic_id, explicit)
@@ -52,7 +52,7 @@ PendingOffsets = dict[TopicPartition, PendingOffset]
 
 
 class OffsetCommitter:
-    """Chooses offsets without waiting, then commits them one request at a time."""
+    """Chooses the offsets to commit synchronously, and then sends one commit request at a time."""
 
     def __init__(
         self,
@@ -80,7 +80,7 @@ class OffsetCommitter:
     # --- choosing offsets
 
     def explicit(self, offsets: Mapping[TopicPartition, object]) -> PendingOffsets:
-        """Offsets that the application names. Raises ConfigError."""
+        """Validate the application's offsets. Raise ConfigError for an invalid one."""
         pending = {}
         for key, offset in offsets.items():
             place = topic_partition(key)
@@ -91,7 +91,10 @@ class OffsetCommitter:
         return pending
 
     def finished(self, committer: Task | None) -> PendingOffsets:
-        """What is finished in all partitions, with the records that `committer` holds."""
+        """Return the offset below which all records are finished, for each assigned partition.
+
+        The records that the task `committer` is processing count as finished.
+        """
         leases = self._subscriptions.leases
         own = leases.of(committer)
         if own is not None and self._subscriptions.assigned.get(own.state.place) is not own.state:
@@ -109,12 +112,12 @@ class OffsetCommitter:
         }
 
     def _progress(self, states: Iterable[PartitionState]) -> PendingOffsets:
-        """What auto commit has to store."""
+        """Return the offsets that auto commit should store for these partitions."""
         pending = {}
         for state in states:
             offset = self._subscriptions.leases.finished_offset(state)
             if state.committed == UNKNOWN and self._starts_at_end:
-                # Without a commit the next owner would begin at a later end, and skip records.
+                # Without a commit, the next owner would start at a later log end and skip records.
                 is_new = state.was_read or self._is_member
             else:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
@@ -124,22 +127,24 @@ class OffsetCommitter:
         return pending
 
     def release(self, state: PartitionState) -> None:
-        """The partition is about to be removed from the assignment."""
+        """Record what later commits need to know about a partition that is being unassigned."""
         if self._is_member:
             self._once_owned.add(state.place)
             if state.has_unsent_input:
                 self._revoked_input.add(state.place)
         elif self._interval_ms is not None:
-            self._unassigned |= self._progress([state])  # `assign` cannot wait for a commit
+            # `assign` is synchronous, so the next auto commit stores this offset.
+            self._unassigned |= self._progress([state])
 
     # --- transactions
 
     def for_transaction(self) -> dict[TopicPartition, OffsetAndEpoch]:
-        """See `Consumer.consumed_offsets`."""
+        """Return the offsets for a transaction, as documented in `Consumer.consumed_offsets`."""
         self._stop_auto_commit()
         if self._revoked_input:
             raise self._not_owned(self._revoked_input, "abort the transaction")
-        self._subscriptions.leases.interrupt()  # so that the next record counts as unsent input
+        # The interruption makes the next record set `has_unsent_input` again.
+        self._subscriptions.leases.interrupt()
         offsets = {}
         for place, state in self._subscriptions.assigned.items():
             state.has_unsent_input = False
@@ -148,7 +153,7 @@ class OffsetCommitter:
         return offsets
 
     def _stop_auto_commit(self) -> None:
-        """Auto commit would store the input of a transaction that is aborted later."""
+        """Turn auto commit off, because it could commit the input of an aborted transaction."""
         if self._interval_ms is not None:
             self._interval_ms = None
             logger.warning(
@@ -158,7 +163,6 @@ class OffsetCommitter:
             )
 
     def seek_to_committed(self) -> None:
-        """See `Consumer.seek_to_committed`."""
         self._revoked_input.clear()
         for state in self._subscriptions.assigned.values():
             if state.was_read:
@@ -174,7 +178,10 @@ class OffsetCommitter:
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
 
     async def auto_commit(self, deadline: float) -> None:
-        """Commit what is finished, if auto commit is on. A failure is logged or reported."""
+        """Commit the finished records if auto commit is on.
+
+        A transient failure is logged. Any other failure is raised by the application's next read.
+        """
         if self._interval_ms is None:
             return
         unassigned = dict(self._unassigned)
@@ -192,7 +199,11 @@ class OffsetCommitter:
                 self._unassigned = {}
 
     async def commit(self, pending: PendingOffsets, deadline: float) -> None:
-        """Store all offsets that can be, then raise BrokerError for the others. Raises Timeout."""
+        """Commit as many of the offsets as possible, and then raise BrokerError if any was
+        rejected.
+
+        Raise Timeout at the deadline.
+        """
         if not pending:
             return
         began = self._cluster.deadline(0)
@@ -246,7 +257,7 @@ class OffsetCommitter:
     async def _attempt(
         self, pending: PendingOffsets, deadline: float
     ) -> Mapping[TopicPartition, ClientError]:
-        """Send one request. What is stored leaves `pending`; for the rest there is an error."""
+        """Send one request, remove the stored offsets from `pending`, and return the errors."""
         if not pending:
             return {}
         offsets = {place: _to_send(each) for place, each in pending.items()}
@@ -270,7 +281,10 @@ class OffsetCommitter:
     def _drop_revoked(
         self, pending: PendingOffsets, deleted: Container[TopicPartition]
     ) -> list[ClientError]:
-        """Brokers would take these offsets, and overwrite the progress of the new owners."""
+        """Remove the offsets of revoked partitions from `pending` and return the errors to raise.
+
+        The broker would accept these offsets and overwrite the progress of the new owners.
+        """
         revoked = self._once_owned.intersection(pending) - self._subscriptions.assigned.keys()
         refused = []
         for place in revoked:
@@ -282,7 +296,7 @@ class OffsetCommitter:
         return [self._not_owned(refused, "the new owner gets the records again")] if refused else []
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
-        """Offsets go with their topic; that is an error only to who has named the partition."""
+        """Discard the offset of a deleted topic. Return the error only for an explicit commit."""
         self._cluster.refresh_soon()
         if dropped.is_explicit:
             return [error]
@@ -301,7 +315,8 @@ def _to_send(pending: PendingOffset) -> OffsetAndEpoch:
     offset, state = pending.offset, pending.state
     if state is None or state.version != pending.version:
         return OffsetAndEpoch(offset)
-    if not pending.is_explicit:  # a commit that was ahead in line may have finished more
+    # An earlier commit in the queue may already have stored a higher offset.
+    if not pending.is_explicit:
         offset = max(offset, min(state.commit_floor, state.position))
     return OffsetAndEpoch(offset, state.epoch_before(offset))
 

@@ -1,4 +1,4 @@
-"""What an application sees of a fetched partition: no markers, nothing aborted, nothing earlier."""
+"""Buffers fetched batches, skipping markers, aborted records and offsets before the position."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from minikafka_client.fetched import FetchedBatch
 def buffer_records(
     state: PartitionState, data: PartitionData, *, read_committed: bool, check_crcs: bool
 ) -> int:
-    """Add the visible batches to the buffer, advance the fetch offset, and count the records.
+    """Buffer the visible batches, advance the fetch offset, and return the number of records.
 
-    A damaged batch ends this, and becomes the partition's error.
+    Buffering stops at a damaged batch, whose error is stored in `state.error`.
     """
     state.end_offset = data.last_stable_offset if read_committed else data.high_watermark
     state.high_watermark = data.high_watermark
@@ -41,7 +41,7 @@ def buffer_records(
             if end <= first:
                 continue
             state.fetch_offset, state.fetched_epoch = end, header.partition_leader_epoch
-            if not hidden and header.record_count:  # compaction leaves empty batches
+            if not hidden and header.record_count:  # Compaction can leave empty batches.
                 batch: FetchedBatch = FetchedBatch(state.place, raw, header, first, end)
                 state.batches.append(batch)
                 state.buffered_bytes += len(raw)

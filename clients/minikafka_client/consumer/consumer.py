@@ -1,4 +1,4 @@
-"""The consumer's public interface. See docs/client/consuming.md for what it promises.
+"""The consumer's public interface. Its guarantees are described in docs/client/consuming.md.
 
 async with Consumer("localhost:9092", "orders", group="billing") as consumer:
     async for record in consumer:
@@ -40,17 +40,71 @@ from minikafka_client.serialization.records import DeserializerLike, K, RecordDe
 
 
 class Consumer(Generic[K, V]):
-    """A consumer, in a group or without; use it as an async context manager. Durations are in ms.
+    """A client that reads records, alone or in a consumer group. Use it with `async with`.
 
-    It reads `topics` and the topics that match `pattern`, or the partitions given to `assign`.
-    With `group` the members share the partitions, and what is finished is committed every
-    `auto_commit_ms`, before partitions are revoked, and at close. A record is finished when the
-    task that got it reads again. `on_assigned` is awaited before the first record of its
-    partitions, `on_revoked` before another member gets them, `on_lost` if it is too late for that.
+    The consumer reads `topics` and the topics that match `pattern`, or else the partitions that are
+    passed to `assign`. With `group`, the members of the group share the partitions.
 
-    `start` says where to begin in partitions without a committed offset. `on_out_of_range` says
-    what to do when the log lacks an offset: go where `start` says (None), `earliest`, `latest`, or
-    raise OffsetOutOfRange (`error`). All options: docs/client/consuming.md.
+    A record is *finished* when the task that received it reads again. Auto commit stores only
+    finished records, so records are processed at least once. If you hand records to other tasks,
+    set `auto_commit_ms=None` and commit explicit offsets, or use `Service`.
+
+    Args:
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
+        *topics: The topics to read, as names or collections of names.
+        pattern: A regular expression. The consumer also reads every non-internal topic whose whole
+            name matches, including topics that are created later.
+        start: Where to start in a partition without a committed offset. The default `"latest"`
+            skips existing records, and `"earliest"` reads them.
+        on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
+            `"latest"` jump to that end of the log, and `"error"` raises OffsetOutOfRange. Defaults
+            to the value of `start`.
+        isolation_level: `"read_committed"` hides the records of open and aborted transactions. The
+            default `"read_uncommitted"` returns them.
+        key_deserializer: A function or `Deserializer` that converts keys. By default keys are
+            bytes. It is not called for None.
+        value_deserializer: A function or `Deserializer` that converts values. By default values are
+            bytes. It is not called for None.
+        on_deserialization_error: A plain or async function that receives the DeserializationError
+            of an unreadable record, which is then skipped. By default the read raises the error.
+        fetch_max_wait_ms: How long a broker waits for `fetch_min_bytes` before it responds.
+        fetch_min_bytes: The amount of data that a broker waits for.
+        fetch_max_bytes: The size limit of one Fetch response, 50 MiB by default.
+        partition_max_bytes: The size limit for one partition in a Fetch response, 1 MiB by default.
+            Up to 1.5 times this amount is buffered per partition.
+        check_crcs: Whether to verify the checksum of each batch.
+        client_rack: The consumer's rack. If the brokers are configured for it, the consumer reads
+            from a replica in this rack (KIP-392).
+        group: The id of the consumer group. Without a group, offsets cannot be committed.
+        group_protocol: `"classic"`, or `"consumer"` for the protocol of KIP-848. The consumer falls
+            back to `"classic"` if the cluster lacks the newer protocol.
+        group_instance_id: A unique id that makes the consumer a static member, which keeps its
+            partitions if it restarts within the session timeout.
+        assignors: The assignment strategies in order of preference, each an `Assignor` or one of
+            `"range"`, `"roundrobin"`, `"sticky"` and `"cooperative-sticky"` (the default). Only for
+            the classic protocol.
+        server_assignor: The name of the broker's assignor, such as `"uniform"` or `"range"`. Only
+            for the consumer protocol.
+        session_timeout_ms: The time without heartbeats after which the group removes the member.
+            Defaults to 45,000. Only for the classic protocol.
+        heartbeat_interval_ms: The time between heartbeats. Defaults to 3,000, but at most a third
+            of the session timeout. Only for the classic protocol.
+        rebalance_timeout_ms: The time limit for handing partitions over, and for `on_assigned`.
+        drain_timeout_ms: How long to wait for unfinished records before partitions are revoked. It
+            is capped at half of the rebalance timeout or close timeout. Defaults to 1,000 in a
+            rebalance and to the cap in `close`.
+        auto_commit_ms: The interval between automatic commits. The consumer also commits before
+            partitions are revoked and in `close`. None turns all of this off.
+        on_assigned: A `RebalanceHook` that completes before the first record of newly assigned
+            partitions is returned. If it raises an error that is not retriable, the consumer fails.
+        on_revoked: A `RebalanceHook` that runs before partitions pass to another member.
+        on_lost: A `RebalanceHook` that runs when partitions may already have another owner, so that
+            committing is no longer possible. Defaults to `on_revoked`.
+        **options: The connection, security and timeout options in `CallOptions`.
+
+    Raises:
+        ConfigError: An option is unknown, is invalid, or belongs to the other group protocol.
     """
 
     @accepts_aliases("consumer")
@@ -124,7 +178,7 @@ class Consumer(Generic[K, V]):
         self._metrics = Metrics()
         self._runtime: ConsumerRuntime | None = None
 
-    # --- start and end
+    # --- lifecycle
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -134,25 +188,40 @@ class Consumer(Generic[K, V]):
         await self.close()
 
     async def start(self) -> None:
-        """Connect and find the topics; a group is joined in the background. Raises ClientError.
+        """Connect and look up the topics. Do nothing if the consumer is already running.
 
-        Takes at most `connect_timeout_ms`, with topics and no group at most `api_timeout_ms`.
+        A group is joined in the background, so `assignment` may still be empty afterwards. Without
+        a group, this method also waits up to `api_timeout_ms` for `topics` to exist.
+
+        Raises:
+            Timeout: No broker responded within `connect_timeout_ms`, or a topic did not appear.
+            AuthenticationError: The TLS handshake or SASL authentication failed.
+            BrokerError: The consumer has no group, and a topic is invalid or not authorized.
         """
         if self._runtime is None or self._runtime.cluster.closed:
             self._runtime = ConsumerRuntime(Cluster(self._config, self._metrics), self._settings)
             await self._runtime.start()
 
     def stop(self) -> None:
-        """End every `async for` once its current record is finished. Any thread may call it."""
+        """Make every `async for` loop exit after its current record. This method is thread-safe.
+
+        The consumer stays in its group until `close` is called.
+        """
         if self._runtime is not None:
             self._runtime.reader.stop()
 
     async def close(self, timeout_ms: float | None = None) -> None:
-        """End all loops, call `on_revoked`, commit (if automatic), leave the group, disconnect.
+        """Stop all loops, call `on_revoked`, auto-commit, leave the group and disconnect.
 
-        Takes at most `timeout_ms`, by default `close_timeout_ms`. A ClientError on the way is
-        logged; any other exception of `on_revoked` is raised at the end. Called from a hook, it
-        returns at once and the consumer closes in the background.
+        A ClientError in these steps is only logged. When a rebalance hook calls this method, it
+        returns immediately and the consumer closes in the background.
+
+        Args:
+            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
+
+        Raises:
+            Exception: Any exception other than ClientError that `on_revoked` raised. It is raised
+                after the consumer has closed.
         """
         if self._runtime is not None:
             limit_ms = self._config.close_timeout_ms if timeout_ms is None else timeout_ms
@@ -161,73 +230,180 @@ class Consumer(Generic[K, V]):
     # --- records
 
     def __aiter__(self) -> AsyncIterator[ConsumerRecord[K, V]]:
-        """The records, until `stop` or `close`."""
+        """Iterate over the records until `stop` or `close` is called. See `records`."""
         return self.records()
 
     def records(self, timeout_ms: float | None = None) -> AsyncIterator[ConsumerRecord[K, V]]:
-        """The records, until `stop` or `close`, or until none comes for `timeout_ms`.
+        """Iterate over the records until `stop` or `close` is called.
 
-        Raises what has failed in the background or in a hook. Unless `failure` is set, a new loop
-        goes on with the next record.
+        Errors are raised by the iteration. Unless `failure` is set, you can start a new loop after
+        an error, and it continues with the next record.
+
+        Args:
+            timeout_ms: End the iteration when no record has arrived for this long. By default it
+                waits indefinitely.
+
+        Returns:
+            An async iterator of records.
+
+        Raises:
+            DeserializationError: A record is unreadable and there is no `on_deserialization_error`.
+            OffsetOutOfRange: A position is outside the log and `on_out_of_range` is `"error"`.
+            Closed: The consumer is closed or has not been started.
+            ClientError: A background task failed, for example a fetch or an auto commit. Exceptions
+                of rebalance hooks are raised here too.
         """
         return self._open.reader.records(timeout_ms)
 
     def batches(self, timeout_ms: float | None = None) -> AsyncIterator[FetchedBatch[K, V]]:
-        """As `records`, but in batches, which is cheaper."""
+        """Iterate over batches of records, which costs less per record than `records`.
+
+        A batch is finished when the task that received it reads again.
+
+        Args:
+            timeout_ms: End the iteration when no batch has arrived for this long. By default it
+                waits indefinitely.
+
+        Returns:
+            An async iterator of batches, each from one partition.
+
+        Raises:
+            ClientError: See `records`.
+        """
         return self._open.reader.batches(timeout_ms)
 
     async def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
-        """One batch; None after `timeout_ms` or `stop`. Raises as `records`, and Closed."""
+        """Wait for the next batch of records. Cancelling the call loses no records.
+
+        Args:
+            timeout_ms: How long to wait. By default the call waits indefinitely.
+
+        Returns:
+            A batch from one partition, or None after the timeout or after `stop`.
+
+        Raises:
+            Closed: The consumer is closed, or was closed during the call.
+            ClientError: See `records`.
+        """
         return await self._open.reader.next_batch(timeout_ms)
 
     # --- assignment and position
 
     @property
     def assignment(self) -> list[TopicPartition]:
-        """The partitions that are consumed."""
+        """The partitions that are currently assigned to this consumer."""
         return [] if self._runtime is None else list(self._runtime.subscriptions.assigned)
 
     def assign(self, places: Iterable[tuple[str, int]] | Mapping[TopicPartition, int]) -> None:
-        """Consume exactly these partitions, from the offsets of a mapping or where `start` says.
+        """Replace the assignment with exactly these partitions.
 
-        With a group, but without topics, the group's committed offsets come before `start`.
+        Partitions that were already assigned keep their position unless an offset is given. New
+        partitions start at the group's committed offset if there is one, and otherwise according to
+        `start`.
+
+        Args:
+            partitions: The `(topic, partition)` pairs to read, or a mapping from each pair to the
+                offset to start at.
+
+        Raises:
+            ConfigError: A pair is malformed, or the consumer has both a group and topics or a
+                pattern, so that the group assigns its partitions.
+            Closed: The consumer is closed or has not been started.
         """
         offsets = places if isinstance(places, Mapping) else {}
         self._open.assign({place: offsets.get(place) for place in map(topic_partition, places)})
 
     async def position(self, place: tuple[str, int], timeout_ms: float | None = None) -> int:
-        """The offset of the next record to be returned. Raises Timeout, BrokerError."""
+        """Return the offset of the next record that the consumer will return from a partition.
+
+        Args:
+            topic_partition: An assigned `(topic, partition)`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
+            BrokerError: A broker rejected the lookup of the start offset.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         state = self._open.subscriptions.get(place)
         await self._open.positions.resolve([state], self._deadline(timeout_ms))
         return state.position
 
     def seek(self, place: tuple[str, int], offset: int) -> None:
-        """Go on at an offset."""
+        """Set the offset of the next record to return from a partition.
+
+        Buffered records of the partition are discarded. In a group, partitions are assigned some
+        time after `start`, so seek in `on_assigned`.
+
+        Args:
+            topic_partition: An assigned `(topic, partition)`.
+            offset: The new position.
+
+        Raises:
+            ConfigError: The partition is not assigned, or the offset is negative.
+        """
         at_least("offset", offset, 0)
         subscriptions = self._open.subscriptions
         subscriptions.seek(subscriptions.get(place), int(offset))
 
     def seek_to_start(self, *places: tuple[str, int]) -> None:
-        """Go to the start of the log, in all partitions unless some are given."""
+        """Move the position of partitions to the start of the log.
+
+        Args:
+            *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
+        """
         subscriptions = self._open.subscriptions
         subscriptions.reset(subscriptions.select(places), EARLIEST)
 
     def seek_to_end(self, *places: tuple[str, int]) -> None:
-        """Go to the end of the log, in all partitions unless some are given."""
+        """Move the position of partitions to the end of the log.
+
+        The end is looked up in the background. Await `position` to be sure that it has been fixed.
+
+        Args:
+            *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
+        """
         subscriptions = self._open.subscriptions
         subscriptions.reset(subscriptions.select(places), LATEST)
 
     def seek_to_committed(self) -> None:
-        """Go back to the group's offsets, or where it has none, to where this consumer began."""
+        """Rewind the partitions that have been read to the group's committed offsets.
+
+        A partition without a committed offset returns to the offset at which this consumer started.
+
+        Raises:
+            ConfigError: The consumer has no group.
+        """
         self._open.committer.seek_to_committed()
 
     def pause(self, *places: tuple[str, int]) -> None:
-        """Return no records of these partitions (by default all) until resumed or revoked."""
+        """Stop returning records of partitions until they are resumed or revoked.
+
+        Args:
+            *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
+        """
         subscriptions = self._open.subscriptions
         subscriptions.set_paused(subscriptions.select(places), True)
 
     def resume(self, *places: tuple[str, int]) -> None:
-        """Take back `pause`."""
+        """Resume returning records of paused partitions.
+
+        Args:
+            *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
+        """
         subscriptions = self._open.subscriptions
         subscriptions.set_paused(subscriptions.select(places), False)
 
@@ -239,17 +415,31 @@ class Consumer(Generic[K, V]):
         *,
         timeout_ms: float | None = None,
     ) -> Coroutine[Any, Any, None]:
-        """Store offsets for the group: of the next record that each partition's consumer shall get.
+        """Commit offsets for the group. The result must be awaited.
 
-        By default of everything returned so far, but for records that other tasks are working on.
-        The offsets are chosen by the call, so the result may be awaited in any task. That raises
-        Timeout, or BrokerError (not `.retriable` if a rebalance has taken a partition).
+        The offsets are chosen when this method is called, so any task may await the result later.
+
+        Args:
+            offsets: The offset of the next record to consume in each partition, which is the last
+                processed offset plus one. By default, all records returned so far are committed,
+                except those that other tasks are still processing.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            A coroutine that sends the commit.
+
+        Raises:
+            ConfigError: The consumer has no group, or `offsets` is malformed.
+            BrokerError: The commit was rejected. The error is not `retriable` if a rebalance has
+                revoked a partition. The offsets of the other partitions are still stored.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         committer = self._open.committer
         if offsets is not None:
             pending = committer.explicit(offsets)
         else:
-            # There is no loop in a thread that passes the result to `run_coroutine_threadsafe`.
+            # A thread that passes the result to `run_coroutine_threadsafe` has no running loop.
             in_task = asyncio._get_running_loop() is not None and not self._open.in_hook
             pending = committer.finished(asyncio.current_task() if in_task else None)
         return committer.commit(pending, self._deadline(timeout_ms))
@@ -257,19 +447,42 @@ class Consumer(Generic[K, V]):
     async def committed(
         self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """The group's offsets; partitions without are left out."""
+        """Fetch the group's committed offsets.
+
+        Args:
+            partitions: The `(topic, partition)` pairs to look up. They need not be assigned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The offsets by partition. Partitions without a committed offset are omitted.
+
+        Raises:
+            ConfigError: The consumer has no group.
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         wanted = [topic_partition(place) for place in places]
         return await self._open.committer.coordinator.committed(wanted, self._deadline(timeout_ms))
 
     def group_metadata(self) -> GroupMetadata:
-        """This member's current identity. Raises ConfigError without a group."""
+        """Return this member's current identity in its group.
+
+        Raises:
+            ConfigError: The consumer has no group.
+        """
         return self._open.committer.coordinator.member
 
     def consumed_offsets(self) -> dict[TopicPartition, OffsetAndEpoch]:
-        """The offsets after everything returned so far, for a transaction. Ends auto commit.
+        """Return the offsets that follow all records returned so far, to commit in a transaction.
 
-        Raises BrokerError if a rebalance has taken a partition whose records were returned since
-        the last call: abort the transaction then, and call `seek_to_committed`.
+        Calling this method turns auto commit off permanently. `Producer.transaction(consumer)`
+        calls it for you.
+
+        Raises:
+            ConfigError: The consumer has no group.
+            BrokerError: A rebalance has revoked a partition whose records were returned since the
+                previous call. Abort the transaction and call `seek_to_committed`.
         """
         return self._open.committer.for_transaction()
 
@@ -278,7 +491,22 @@ class Consumer(Generic[K, V]):
     async def offsets_for_times(
         self, times_ms: Mapping[TopicPartition, int], timeout_ms: float | None = None
     ) -> dict[TopicPartition, FoundOffset]:
-        """The first record at or after a time in each partition; offset -1 where there is none."""
+        """Find the first record at or after a given time in each partition.
+
+        Args:
+            times_ms: The time for each partition, in milliseconds since the epoch. The partitions
+                need not be assigned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The offset and timestamp for each partition. The offset is -1 if there is no such
+            record.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         asked = {topic_partition(place): time_ms for place, time_ms in times_ms.items()}
         deadline, isolation_level = self._deadline(timeout_ms), self._settings.fetch.isolation_level
         return await list_offsets(self._open.cluster, asked, deadline, isolation_level)
@@ -286,46 +514,96 @@ class Consumer(Generic[K, V]):
     async def beginning_offsets(
         self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """The first offset of each partition."""
+        """Look up the log start offset of partitions.
+
+        Args:
+            partitions: The `(topic, partition)` pairs to look up. They need not be assigned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The first available offset of each partition.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         return await self._offsets_at(places, EARLIEST, timeout_ms)
 
     async def end_offsets(
         self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """The offset after the last record of each partition that this consumer may see."""
+        """Look up the offset after the last record that this consumer may read in partitions.
+
+        Args:
+            partitions: The `(topic, partition)` pairs to look up. They need not be assigned.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The high watermark of each partition, or the last stable offset with `read_committed`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         return await self._offsets_at(places, LATEST, timeout_ms)
 
     async def partitions(self, topic: str, timeout_ms: float | None = None) -> list[int]:
-        """The partitions of a topic. Raises Timeout, BrokerError."""
+        """Fetch the partition numbers of a topic, waiting for the topic to exist.
+
+        Args:
+            topic: The name of the topic. The broker may create it; see `allow_auto_create_topics`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The partition numbers.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         return list((await self._open.cluster.topic(topic, self._deadline(timeout_ms))).partitions)
 
     # --- monitoring
 
     @property
     def failure(self) -> BaseException | None:
-        """The error that has stopped the consumer for good, if any. Every read raises it."""
+        """The error that has permanently stopped the consumer, or None. Every read raises it."""
         return None if self._runtime is None else self._runtime.errors.fatal
 
     def lag(self, place: tuple[str, int] | None = None) -> int | None:
-        """Offsets between the position and the end that the last fetch told, or None.
+        """Return the number of offsets between the position and the end of the log.
 
-        Without an argument, the sum over the partitions that have been fetched.
+        The end is taken from the latest Fetch response, so this method sends no request.
+
+        Args:
+            topic_partition: An assigned `(topic, partition)`. By default the lag is summed over all
+                assigned partitions that have been fetched.
+
+        Returns:
+            The lag, or None if nothing has been fetched yet.
+
+        Raises:
+            ConfigError: A given partition is not assigned to this consumer.
         """
         states = self._open.subscriptions.select([] if place is None else [place])
         lags = [lag for state in states if (lag := state.lag) is not None]
         return sum(lags) if lags else None
 
     def stalls(self) -> dict[TopicPartition, Stall]:
-        """The partitions that bring no records although they are not paused and may have some.
+        """Return the unpaused partitions that deliver no records although they may have some.
 
-        They are looked at once a second. Any thread may ask.
+        Each partition maps to a `Stall` with the reason. The result is updated once per second.
+        This method is thread-safe.
         """
         if self._runtime is None or self._runtime.cluster.closed:
             return {}
         return dict(self._runtime.stall_watch.stalls)
 
     def metrics(self) -> dict[str, float]:
-        """The current counters, gauges and latencies (ms), by name."""
+        """Return the consumer's metrics by name, with latencies in milliseconds."""
         return self._metrics.snapshot()
 
     @property

@@ -1,4 +1,4 @@
-"""How a failure in the background reaches the application: it is logged, and a read raises it."""
+"""Logs the failures of background tasks and queues them for the application's next read."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ _PENDING_AT_MOST: Final = 32
 
 
 class ErrorQueue:
-    """An error that the consumer outlives is raised once; a fatal one by every read."""
+    """The errors that reads must raise.
+
+    A recoverable error is raised once. A fatal error is raised by every later read.
+    """
 
     def __init__(self, wake_readers: Callable[[], None]) -> None:
         self.fatal: BaseException | None = None
@@ -24,7 +27,7 @@ class ErrorQueue:
         self._wake_readers = wake_readers
 
     def report(self, what: str, error: BaseException) -> None:
-        """`what` has failed, and the consumer goes on. Repetitions before a read count as one."""
+        """Log and queue a recoverable error of the operation `what`, unless it is a repeat."""
         key = repr(error)
         if key in self._pending:
             return
@@ -34,14 +37,17 @@ class ErrorQueue:
             self._wake_readers()
 
     def fail(self, what: str, error: BaseException) -> None:
-        """`what` has failed, and the consumer cannot go on."""
+        """Log a fatal error of the operation `what` and stop the consumer."""
         logger.error(
             "%s failed, the consumer has stopped: %s", what, error, exc_info=_unless_expected(error)
         )
         self._stop(error)
 
     def cancelled(self, task_name: str) -> None:
-        """The same without a log line, because `asyncio.run` cancels all tasks at its end."""
+        """Stop the consumer because the application has cancelled one of its background tasks.
+
+        Nothing is logged, because `asyncio.run` cancels all tasks when it exits.
+        """
         text = f"the consumer has stopped: the application has cancelled its task {task_name!r}"
         self._stop(ClientError(text))
 
@@ -51,13 +57,13 @@ class ErrorQueue:
             self._wake_readers()
 
     def take(self) -> BaseException | None:
-        """What the next read has to raise, if anything."""
+        """Return the error that the next read must raise, or None."""
         if self._pending:
             return self._pending.pop(next(iter(self._pending)))
-        # Each raise would otherwise lengthen the traceback.
+        # Restore the original traceback, which would otherwise grow with every raise.
         return None if self.fatal is None else self.fatal.with_traceback(self._fatal_traceback)
 
 
 def _unless_expected(error: BaseException) -> BaseException | None:
-    """The client's own errors say all in their message; others need their traceback."""
+    """Return the error if its traceback should be logged, or None for a ClientError."""
     return None if isinstance(error, ClientError) else error

@@ -1,7 +1,8 @@
 """Keeps one Fetch request in flight to each broker, and fills the partitions' buffers.
 
 A partition is fetched again when less than half of `partition_max_bytes` is buffered, so a consumer
-that stops reading holds one and a half times that at most. A partition that fails backs off alone.
+that stops reading buffers at most 1.5 times that amount. A failing partition backs off without
+delaying the others.
 """
 
 from __future__ import annotations
@@ -36,14 +37,16 @@ logger = logging.getLogger(__name__)
 
 _BY_NAME: Final = 12
 _BY_TOPIC_ID: Final = 13
-"""With topic ids a broker refuses an offset of a deleted topic of the same name (KIP-516)."""
+"""From this version on, Fetch uses topic ids, so a broker rejects an offset that belongs to a
+deleted topic of the same name (KIP-516).
+"""
 _DIVERGENCE_SINCE: Final = 12
 _LOOK_EVERY_S: Final = 1.0
-"""A leader can change without any response, when the old one hangs."""
+"""How often the fetcher rechecks the leaders. A hanging leader is replaced without any response."""
 
 
 class _Asked(NamedTuple):
-    """A partition as it was when its fetch was sent."""
+    """The version and fetch offset that a partition had when its Fetch request was sent."""
 
     state: PartitionState
     version: int
@@ -55,7 +58,7 @@ class _Asked(NamedTuple):
 
 
 class Fetcher:
-    """Owns the fetches in flight."""
+    """Sends a consumer's Fetch requests and handles the responses."""
 
     def __init__(
         self,
@@ -87,7 +90,7 @@ class Fetcher:
             await self._subscriptions.fetch_due.wait(max(wake_at - now, 0.001))
 
     def _fetchable(self, now: float) -> tuple[dict[int, list[PartitionState]], float]:
-        """The partitions by the broker to ask, and when the next backoff ends."""
+        """Return the partitions to fetch, by broker id, and the time at which to check again."""
         by_node: dict[int, list[PartitionState]] = {}
         wake_at = now + _LOOK_EVERY_S
         for state in self._subscriptions.assigned.values():
@@ -107,20 +110,24 @@ class Fetcher:
     def _start_fetch(
         self, scope: Scope, node_id: int, states: list[PartitionState], now: float
     ) -> float:
-        """Fetch what has room in its buffer, unless it is too early. Returns when to look again."""
+        """Send a fetch for the partitions whose buffers are low, and return when to check again.
+
+        Nothing is sent while the broker throttles the client.
+        """
         channel = self._cluster.connected(node_id)
         if channel is not None and channel.throttle.until > now:
             return channel.throttle.until
         wait_ms, limit = self._settings.max_wait_ms, self._settings.refill_below_bytes
         wanted = [state for state in states if state.buffered_bytes < limit]
         if wanted and len(wanted) < len(states):
-            # A long poll for idle partitions would hold up the next fetch of the busy ones.
+            # A long poll for the idle partitions would delay the next fetch of the busy ones.
             due_at = self._answered_at.get(node_id, 0.0) + wait_ms / 1000
             if now < due_at:
                 return due_at
             wait_ms = 0
         if wanted:
-            # The broker fills `max_bytes` in the order of the request (KIP-74).
+            # The broker fills `max_bytes` in request order (KIP-74), so the least recently served
+            # go first.
             wanted.sort(key=lambda state: state.served_by_fetch)
             asked = [_Asked(state, state.version, state.fetch_offset) for state in wanted]
             request = self._request(node_id, wanted, wait_ms)
@@ -138,7 +145,8 @@ class Fetcher:
             if name not in topics:
                 topics[name] = FetchTopic(topic=name, topic_id=state.topic_id or ZERO_UUID)
             epoch = cluster.leader_epoch(name, index)
-            # A new leader is asked whether its log still has what was read (KIP-320).
+            # A new leader must confirm that its log still contains the records that were read
+            # (KIP-320).
             validate = state.fetched_epoch < epoch and node_id == cluster.leader(name, index)
             partition = FetchPartition(
                 partition=index,
@@ -194,7 +202,8 @@ class Fetcher:
 
     def _receive(self, state: PartitionState, data: PartitionData) -> None:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self._nearest.forget(state.place):  # a follower may just be behind
+            # A follower may only be lagging, so the leader is tried before the position is reset.
+            if not self._nearest.forget(state.place):
                 self._leave_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
             code = error_code(data.error_code)
@@ -229,10 +238,14 @@ class Fetcher:
             self._subscriptions.enqueue(state)
 
     def _leave_log(self, state: PartitionState, offset: int, reason: str) -> None:
-        """The log lacks the fetch offset: go on at `offset`, or if UNKNOWN by the reset policy."""
+        """Handle a fetch offset that is not in the log.
+
+        Continue at `offset`, or according to the reset policy if `offset` is UNKNOWN. Without a
+        reset policy, store an OffsetOutOfRange error.
+        """
         reset_to = self._settings.reset_to
         if state.records or state.batches:
-            # What was fetched in time is still delivered.
+            # The records that are already buffered are delivered before the position is reset.
             self._back_off(state, f"the offset {reason}")
         elif reset_to is None:
             advice = f"the offset {reason}; seek() to another, or set on_out_of_range"
@@ -245,7 +258,7 @@ class Fetcher:
             self._subscriptions.seek(state, offset)
 
     def _back_off(self, state: PartitionState, failure: str) -> None:
-        """Try the partition again later, with new metadata."""
+        """Delay the partition's next fetch and request a metadata refresh."""
         config = self._cluster.config
         delay_s = max(2 * state.retry_delay_s, config.retry_backoff_ms / 1000)
         state.retry_delay_s = min(delay_s, config.retry_backoff_max_ms / 1000)
@@ -255,7 +268,7 @@ class Fetcher:
 
 
 def _in_version(request: FetchRequest, version: int) -> FetchRequest:
-    """An older broker cannot be asked whether its log has diverged."""
+    """Clear `last_fetched_epoch` for brokers that are too old to check for log divergence."""
     for topic in request.topics if version < _DIVERGENCE_SINCE else ():
         for partition in topic.partitions:
             partition.last_fetched_epoch = UNKNOWN

@@ -1,4 +1,4 @@
-"""The life of a consumer in its group: the protocol, the fallback to classic, and leaving."""
+"""Runs a consumer's group membership, including the fallback to the classic protocol."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from minikafka_client.group_coordinator import GroupCoordinator
 logger = logging.getLogger(__name__)
 
 _JOIN_SHARE: Final = 0.25
-"""How much of its timeout `close` waits for a join or an `on_assigned` that is under way."""
+"""The fraction of its timeout that `close` spends waiting for a running join or `on_assigned`."""
 
 
 class GroupMember:
-    """Owns the membership and its two tasks, from the choice of the protocol to leaving."""
+    """Runs the heartbeat and rebalance tasks of one member until it leaves the group."""
 
     def __init__(
         self,
@@ -51,11 +51,11 @@ class GroupMember:
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The topics whose changes `subscribe` has to be called for."""
+        """The topics whose metadata changes must be reported by calling `subscribe`."""
         return self._membership.watched_topics
 
     def subscribe(self, topics: list[str]) -> None:
-        """The subscribed topics, or their metadata, have changed."""
+        """Update the membership after the subscribed topics or their metadata have changed."""
         self._topics = topics
         self._membership.subscribe(topics)
 
@@ -89,7 +89,7 @@ class GroupMember:
             self._begin(ClassicMembership)
 
     async def leave(self, deadline: float) -> BaseException | None:
-        """Give up all partitions and leave the group. Returns what `on_revoked` raised."""
+        """Revoke all partitions and leave the group. Return any exception of `on_revoked`."""
         await self._end_reconciliation(deadline - self._cluster.deadline(0))
         error = await self.handover.give_up(list(self._subscriptions.assigned), deadline)
         await _cancel(self._heartbeats)
@@ -98,7 +98,10 @@ class GroupMember:
         return error
 
     async def _end_reconciliation(self, timeout_s: float) -> None:
-        """Give a hook time to end, and a join too: the last commit needs its generation."""
+        """Stop the rebalance task after giving a running hook or join some time to finish.
+
+        The final commit needs the generation that the join returns.
+        """
         self._membership.stop_reconciling()
         if self._subscriptions.assigned:
             await asyncio.wait([self._reconciliation], timeout=_JOIN_SHARE * timeout_s)
@@ -108,7 +111,7 @@ class GroupMember:
         await _cancel(self._reconciliation)
 
     async def _send_leave(self, deadline: float) -> None:
-        # The first attempt may only find that the coordinator has moved.
+        # The first attempt may fail only because the coordinator has moved.
         for is_last in (False, True):
             try:
                 await self._membership.leave(deadline)

@@ -1,11 +1,12 @@
-"""How partitions come to a consumer in a group and leave it.
+"""The steps that a group member takes when it gains or loses partitions.
 
     assigned:  add, on_assigned, deliver
     revoked:   stop delivering, wait for leases, on_revoked, auto commit, remove
     lost:      remove, on_lost
 
-Every step has a deadline, and one that fails does not prevent the next. Only without a successful
-`on_assigned` the consumer cannot go on: it fails, and leaves its partitions to the other members.
+Every step has a deadline, and a failed step does not prevent the next. The exception is
+`on_assigned`: if it fails permanently, the consumer fails and leaves its partitions to the other
+members.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ from minikafka_client.fetched import TopicPartition, describe
 logger = logging.getLogger(__name__)
 
 _DEFAULT_DRAIN_S: Final = 1.0
-"""Short, because a whole classic group waits for its slowest member."""
+"""The default is short, because a classic group waits for its slowest member."""
 
-# Of the time that is left, each step leaves some to those after it.
+# Each step may use this fraction of the remaining time, which leaves some for later steps.
 DRAIN_SHARE: Final = 0.5
 STEP_SHARE: Final = 0.8
 
 
 class PartitionHandover:
-    """The membership's RebalanceListener. Knows which partitions the hooks have announced."""
+    """The consumer's RebalanceListener. It tracks which partitions `on_assigned` has accepted."""
 
     def __init__(
         self,
@@ -64,7 +65,10 @@ class PartitionHandover:
         self._revoke_latency = cluster.metrics.latency("partition-revoked-latency")
 
     async def assigned(self, places: list[TopicPartition]) -> None:
-        """Raises what `on_assigned` raises, unless that is retriable."""
+        """Add partitions, run `on_assigned`, and then start delivering their records.
+
+        The hook is retried after a retriable ClientError. Any other exception is raised.
+        """
         began, backoff = self._cluster.deadline(0), self._cluster.backoff()
         self._rebalances.value += 1
         self._log(logging.INFO, "assigned", places)
@@ -72,7 +76,8 @@ class PartitionHandover:
         self._subscriptions.set_held(states, True)
         hook, deadline = self._settings.on_assigned, began + self._timeout_s
         while error := await self.hooks.run("on_assigned", hook, places, self._left_s(deadline)):
-            is_fenced = self._states(places) != states  # which may be why the hook has failed
+            # The hook may have failed only because the member was fenced while it ran.
+            is_fenced = self._states(places) != states
             if not is_fenced and not (isinstance(error, ClientError) and error.retriable):
                 raise error
             self._errors.report("on_assigned", error)
@@ -84,7 +89,7 @@ class PartitionHandover:
         self._assign_latency.record(self._cluster.deadline(0) - began)
 
     async def revoked(self, places: list[TopicPartition]) -> None:
-        """Hand partitions over within the rebalance timeout."""
+        """Wait for unfinished records and give up the partitions, within the rebalance timeout."""
         began, states = self._cluster.deadline(0), self._states(places)
         self.is_giving_up = True
         self._subscriptions.set_held(states, True)
@@ -96,7 +101,9 @@ class PartitionHandover:
         self._revoke_latency.record(self._cluster.deadline(0) - began)
 
     async def give_up(self, places: list[TopicPartition], deadline: float) -> BaseException | None:
-        """Call `on_revoked`, commit, and remove the partitions. Returns what the hook raised."""
+        """Call `on_revoked`, commit, and remove the partitions. Return the hook's exception, if
+        any.
+        """
         owned = [state.place for state in self._states(places)]
         self._log(logging.INFO, "revoked", owned)
         error = await self._announce_end("on_revoked", self._settings.on_revoked, owned, deadline)
@@ -107,12 +114,12 @@ class PartitionHandover:
         return error
 
     def fenced(self) -> None:
-        """Return no further record, and commit nothing."""
+        """Remove all partitions without committing, because other members may already own them."""
         self._log(logging.WARNING, "lost", self._subscriptions.assigned)
         self._remove(list(self._subscriptions.assigned.values()))
 
     async def lost(self, deadline: float | None = None) -> None:
-        """Tell `on_lost`, or else `on_revoked`, of the partitions that `fenced` has removed."""
+        """Call `on_lost`, or else `on_revoked`, for the partitions that `fenced` has removed."""
         places = sorted(self._announced - self._subscriptions.assigned.keys())
         on_lost, on_revoked = self._settings.on_lost, self._settings.on_revoked
         name, hook = ("on_revoked", on_revoked) if on_lost is None else ("on_lost", on_lost)
@@ -125,7 +132,9 @@ class PartitionHandover:
     async def _announce_end(
         self, name: str, hook: RebalanceHook | None, places: list[TopicPartition], deadline: float
     ) -> BaseException | None:
-        """The application hears once of the end of each partition that it has accepted."""
+        """Call a hook for the partitions that `on_assigned` accepted, once each, and return its
+        error.
+        """
         announced = [place for place in places if place in self._announced]
         if not announced:
             return None

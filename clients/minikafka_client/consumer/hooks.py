@@ -13,37 +13,39 @@ from minikafka_client.errors import ClientError, Timeout
 from minikafka_client.fetched import TopicPartition
 
 RebalanceHook = Callable[[list[TopicPartition]], Awaitable[object] | None]
-"""`on_assigned`, `on_revoked` or `on_lost`: a function of the partitions, async or not."""
+"""The type of `on_assigned`, `on_revoked` and `on_lost`: a plain or async function that takes a
+list of partitions.
+"""
 
-# A context variable, so that it also holds in the tasks that a hook starts and waits for.
+# This is a context variable so that the tasks that a hook starts inherit it.
 _CALL: Final[ContextVar[object]] = ContextVar("rebalance_hook_call", default=None)
 _UNWIND_S: Final = 0.05
 
 
 class HookTimeout(Timeout):
-    """A rebalance hook was cancelled because its time was over."""
+    """A rebalance hook was cancelled because it exceeded its time limit."""
 
     retriable = False
 
 
 class HookRunner:
-    """Runs one hook at a time, in a task of its own."""
+    """Runs one hook at a time, each in a separate task."""
 
     def __init__(self) -> None:
-        # Never closed: a hook that resists cancellation must not hold up the consumer's close.
-        # Failures are the result of `run`.
+        # This scope is never closed, so that a hook that ignores cancellation cannot block the
+        # consumer's `close`. Failures need no callback, because `run` returns them.
         self._scope = Scope("minikafka-consumer", lambda name, failure: None)
         self._running: object = None
 
     @property
     def is_caller(self) -> bool:
-        """Whether the running code is part of a hook."""
+        """Whether the calling code runs inside the current hook."""
         return self._running is not None and _CALL.get() is self._running
 
     async def run(
         self, name: str, hook: RebalanceHook | None, places: list[TopicPartition], timeout_s: float
     ) -> BaseException | None:
-        """Await the hook, and return what it raised, or HookTimeout."""
+        """Run the hook and return its exception, a HookTimeout, or None if it succeeded."""
         if hook is None:
             return None
         self._running = object()

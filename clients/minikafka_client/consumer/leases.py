@@ -1,9 +1,10 @@
-"""Which records the application is still working on.
+"""Tracks the records that the application is still processing.
 
-A task that is given a record or a batch holds a lease on it. The lease is finished when that task
-reads again or commits it. If the task fails or is cancelled instead, the records are delivered
-again. If it returns, they have gone to its caller (`asyncio.wait_for` reads in a task of its own),
-and the next read of any task finishes them. No automatic commit passes an unfinished lease.
+A task that receives a record or a batch holds a *lease* on it. The lease is finished when that task
+reads again or commits the records. If the task fails or is cancelled, the records are delivered
+again. If the task returns, the records are assumed to have passed to its caller (`asyncio.wait_for`
+reads in a separate task), and the next read by any task finishes the lease. Auto commit never
+commits past an unfinished lease.
 """
 
 from __future__ import annotations
@@ -23,13 +24,17 @@ logger = logging.getLogger(__name__)
 
 Task = asyncio.Task[Any]
 
-# Inherited by the tasks that the holder starts. Not the lease itself, which would keep its batch.
+# Tasks that the lease holder starts inherit this token. Storing the lease itself would keep its
+# batch in memory.
 _TOKEN: Final[ContextVar[object]] = ContextVar("lease_token", default=None)
 
 
 @dataclass(slots=True, eq=False)
 class Lease:
-    """`count` offsets of `batch` from `offset` on. `async for` moves one lease along a batch."""
+    """A task's claim on `count` offsets of `batch`, starting at `offset`.
+
+    An `async for` loop reuses one lease for consecutive records of a batch.
+    """
 
     task: Task
     state: PartitionState
@@ -40,16 +45,17 @@ class Lease:
     since: float
     token: object
     interrupted: bool = False
-    """The loop must not move the lease on, but ask the reader what comes next."""
+    """Whether the loop must recheck the consumer's state before it returns the next record."""
     loop_left: bool = False
-    """Its `async for` has ended, so a rebalance does not wait for it."""
+    """Whether the holder's `async for` has exited, so that a rebalance need not wait for the lease.
+    """
     unreadable: bool = False
-    """The record was raised as a DeserializationError, and is not delivered again."""
+    """Whether the record was raised as a DeserializationError and must not be delivered again."""
     reported_overdue: bool = False
 
 
 class Leases:
-    """The unfinished leases, at most one per task."""
+    """A consumer's unfinished leases, at most one per task."""
 
     def __init__(self, redeliver: Callable[[PartitionState, FetchedBatch], None]) -> None:
         self._redeliver = redeliver
@@ -69,7 +75,7 @@ class Leases:
         return lease
 
     def finish(self, lease: Lease) -> None:
-        """End a lease, unless it has ended."""
+        """Mark a lease as finished. Do nothing if it is already finished."""
         if self._by_task.get(lease.task) is lease:
             del self._by_task[lease.task]
             lease.task.remove_done_callback(self._task_ended)
@@ -77,7 +83,11 @@ class Leases:
             self._changed.set()
 
     def finish_previous(self) -> None:
-        """The running task reads again, or for the task that has started it since its last read."""
+        """Finish the leases that a new read completes.
+
+        These are the leases of the running task, of the task that started it, and of tasks that
+        have returned.
+        """
         current, token = asyncio.current_task(), _TOKEN.get()
         for task, lease in list(self._by_task.items()):
             if task.done():
@@ -86,43 +96,43 @@ class Leases:
                 self.finish(lease)
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
-        """An offset was committed."""
+        """Finish a partition's leases that lie entirely below a committed offset."""
         for lease in self.on(state):
             if lease.offset + lease.count <= offset:
                 self.finish(lease)
 
     def give_back(self, lease: Lease) -> None:
-        """Deliver the records again."""
+        """Return the leased records to the buffer, so that they are delivered again."""
         if lease in self.on(lease.state):
             self._redeliver(lease.state, lease.batch.part(lease.offset, lease.offset + lease.count))
         self.finish(lease)
 
     def leave_loop(self, lease: Lease) -> None:
-        """The `async for` of this lease has ended by `break`, `return` or an exception."""
+        """Note that the holder's `async for` has exited by `break`, `return` or an exception."""
         lease.loop_left = True
         self._changed.set()
 
     def stop_waiting_for_caller(self) -> None:
-        """The running task is closing the consumer, and so will not read again."""
+        """Stop waiting for the running task's lease, because that task is closing the consumer."""
         if (lease := self.of(asyncio.current_task())) is not None:
             self.leave_loop(lease)
 
     def interrupt(self) -> None:
-        """Make every loop look at the consumer's state before its next record."""
+        """Make every `async for` loop recheck the consumer's state before its next record."""
         for lease in self._by_task.values():
             lease.interrupted = True
 
     def clear(self) -> None:
-        """Let go of all tasks, which may outlive the consumer."""
+        """Finish all leases, so that tasks that outlive the consumer do not keep it alive."""
         for lease in list(self._by_task.values()):
             self.finish(lease)
 
     def of(self, task: Task | None) -> Lease | None:
-        """The lease that a task holds."""
+        """Return the lease that a task holds, or None."""
         return None if task is None else self._by_task.get(task)
 
     def on(self, state: PartitionState) -> list[Lease]:
-        """The leases on a partition since its last seek."""
+        """Return the unfinished leases that were granted on a partition since its last seek."""
         return [
             lease
             for lease in self._by_task.values()
@@ -130,7 +140,11 @@ class Leases:
         ]
 
     def finished_offset(self, state: PartitionState, committer: Task | None = None) -> int:
-        """The offset below which all is finished. A `committer` vouches for its own records."""
+        """Return the offset below which all records of a partition are finished.
+
+        If `committer` is given, its lease and the leases of tasks that have returned count as
+        finished.
+        """
         offset = state.position
         for lease in self.on(state):
             if committer is None or not (lease.task is committer or _has_returned(lease.task)):
@@ -138,7 +152,7 @@ class Leases:
         return offset
 
     async def drain(self, states: Collection[PartitionState], timeout_s: float) -> None:
-        """Give the tasks that work on these partitions time to finish."""
+        """Wait up to `timeout_s` for the tasks that are processing records of these partitions."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while any(
@@ -149,11 +163,11 @@ class Leases:
                     await self._changed.wait()
 
     def oldest_age_s(self, now: float) -> float:
-        """For how long the oldest lease has been held; 0 if there is none."""
+        """Return the age of the oldest lease in seconds, or 0 if there is none."""
         return max((now - lease.since for lease in [*self._by_task.values()]), default=0.0)
 
     def log_overdue(self, now: float, limit_s: float) -> None:
-        """Warn once of each lease that is held for longer than the limit."""
+        """Log one warning for each lease that has been held for longer than `limit_s`."""
         for lease in self._by_task.values():
             if now - lease.since > limit_s and not lease.reported_overdue:
                 lease.reported_overdue = True
@@ -172,7 +186,8 @@ class Leases:
         if lease is None or lease.unreadable or _has_returned(task):
             return
         if not task.cancelled():
-            # Having looked at the exception, we must log it: asyncio no longer does.
+            # Once the exception has been retrieved, asyncio no longer logs it, so it is logged
+            # here.
             logger.warning(
                 "task %s failed with %s-%d at offset %d unfinished, which is delivered again",
                 task.get_name(),

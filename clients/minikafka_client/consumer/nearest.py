@@ -1,7 +1,8 @@
-"""Which replica a partition is read from (KIP-392).
+"""Tracks the preferred read replica of each partition (KIP-392).
 
-A leader that knows of an in-sync replica in the consumer's rack names it instead of serving. That
-replica is asked until it fails, or until its time is over and the leader is asked anew.
+A leader that knows an in-sync replica in the consumer's rack responds with that replica's id
+instead of records. The consumer fetches from the replica until a fetch fails or the preference
+expires, and then returns to the leader.
 """
 
 from collections.abc import Callable
@@ -13,7 +14,7 @@ NOBODY: Final = -1
 
 
 class NearestReplicas:
-    """The advice of leaders to a consumer, each good for `max_age_s` on this clock."""
+    """The preferred read replicas that leaders have named. Each expires after `max_age_s`."""
 
     __slots__ = ("_advice", "_max_age_s", "_now_s")
 
@@ -23,7 +24,7 @@ class NearestReplicas:
         self._advice: dict[TopicPartition, tuple[int, float]] = {}
 
     def of(self, place: TopicPartition) -> int:
-        """The node to read from, NOBODY where it is the leader."""
+        """Return the node id of the preferred replica, or NOBODY to read from the leader."""
         node_id, until_s = self._advice.get(place, (NOBODY, 0.0))
         if node_id != NOBODY and until_s <= self._now_s():
             del self._advice[place]
@@ -31,9 +32,9 @@ class NearestReplicas:
         return node_id
 
     def advise(self, place: TopicPartition, node_id: int) -> None:
-        """A leader has named the replica to read from."""
+        """Store the preferred replica that a leader has named."""
         self._advice[place] = (node_id, self._now_s() + self._max_age_s)
 
     def forget(self, place: TopicPartition) -> bool:
-        """Back to the leader; whether another was to be read from."""
+        """Go back to reading from the leader, and return whether a preferred replica was set."""
         return self._advice.pop(place, None) is not None

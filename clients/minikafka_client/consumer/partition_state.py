@@ -1,10 +1,11 @@
-"""One assigned partition: its fetch buffer, and the position that follows from it.
+"""The fetch buffer and the position of one assigned partition.
 
     committed ≤ finished ≤ position ≤ fetch_offset ≤ end_offset
                    └ leases ┘ └ buffer ┘
 
-The position is not stored: it is the first buffered record, or else the fetch offset. So it cannot
-pass a record that was not returned, and it does pass transaction markers and aborted records.
+The position is computed, not stored: it is the offset of the first buffered record, or else the
+fetch offset. It therefore never passes a record that was not returned, but it does pass transaction
+markers and aborted records.
 """
 
 from __future__ import annotations
@@ -24,79 +25,81 @@ UNKNOWN: Final = -1
 
 @dataclass(slots=True, eq=False)
 class PartitionState:
-    """Lives as long as the partition is assigned without interruption."""
+    """The state of a partition from its assignment until its revocation."""
 
     place: TopicPartition
     reset_to: int
-    """EARLIEST or LATEST: what to look up while `fetch_offset` is unknown."""
+    """The offset to look up while `fetch_offset` is unknown, either EARLIEST or LATEST."""
     awaits_committed: bool = False
-    """Whether the group's offset, then `initial_offset`, is tried before `reset_to`."""
+    """Whether to try the committed offset and then `initial_offset` before using `reset_to`."""
     initial_offset: int = UNKNOWN
-    """Where this consumer began."""
+    """The offset at which this consumer started reading the partition."""
     topic_id: UUID | None = None
     version: int = 0
-    """Counts seeks. Responses and leases of an earlier version are void."""
+    """The number of seeks so far. Responses and leases from an earlier version are ignored."""
 
     fetch_offset: int = UNKNOWN
     fetched_epoch: int = UNKNOWN
     """The leader epoch of the batch before `fetch_offset`."""
     end_offset: int = UNKNOWN
-    """The high watermark, under read_committed the last stable offset."""
+    """The high watermark, or the last stable offset with `read_committed`."""
     high_watermark: int = UNKNOWN
     served_by_fetch: int = 0
-    """The number of the last fetch that brought records."""
+    """The sequence number of the last fetch that returned records for this partition."""
     retry_at: float = 0.0
     retry_delay_s: float = 0.0
     fetch_failure: str | None = None
-    """Why the last fetch failed, if it did."""
+    """The reason why the last fetch failed, or None if it succeeded."""
     answer_due: float = inf
     """The loop time by which the fetch in flight should be answered."""
 
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0
     current: FetchedBatch | None = None
-    """The batch that was last taken or opened."""
+    """The batch that was most recently taken from the buffer."""
     records: deque[ConsumerRecord] = field(default_factory=deque)
-    """What is left of `current`, if that is read record by record."""
+    """The decoded records of `current` that have not been returned yet."""
     is_preparing: bool = False
-    """Whether the deserializers are still looking up what they need for `records`."""
+    """Whether the deserializers are still fetching the schemas for `records`."""
     error: ClientError | None = None
-    """Raised once the buffer is read. The fetch is then repeated, and may fail again."""
+    """An error to raise once the buffer is empty. The fetch is retried afterwards."""
 
     paused: bool = False
     held: bool = False
-    """Paused by a rebalance: before `on_assigned` has returned, and once it is to be revoked."""
+    """Whether a rebalance holds the records back, either until `on_assigned` returns or because the
+    partition is being revoked.
+    """
 
     was_read: bool = False
     committed: int = UNKNOWN
-    """The group's offset, as far as this consumer knows."""
+    """The group's committed offset, as far as this consumer knows."""
     commit_floor: int = UNKNOWN
-    """The last commit since the last seek. Only the application may commit less."""
+    """The latest offset committed since the last seek. Only an explicit commit may be lower."""
     has_unsent_input: bool = False
     """Whether records were returned since the offsets were last given to a transaction."""
 
     @property
     def position(self) -> int:
-        """The offset of the next record to return; UNKNOWN until it is looked up."""
+        """The offset of the next record to return, or UNKNOWN until it has been looked up."""
         if self.records:
             return self.records[0].offset
         return self.batches[0].first_offset if self.batches else self.fetch_offset
 
     @property
     def lag(self) -> int | None:
-        """Offsets between the position and the end; None before the first fetch."""
+        """The number of offsets from the position to the end, or None before the first fetch."""
         position = self.position
         return None if min(position, self.end_offset) < 0 else max(0, self.end_offset - position)
 
     def epoch_before(self, offset: int) -> int:
-        """The leader epoch to commit with an offset (KIP-320), if the last batch tells it."""
+        """Return the leader epoch to commit with `offset` (KIP-320), or UNKNOWN."""
         batch = self.current
         if batch is not None and batch.first_offset < offset <= self.position:
             return batch.leader_epoch
         return UNKNOWN
 
     def seek(self, offset: int) -> None:
-        """Drop the buffer and go on at an offset, or with UNKNOWN where `reset_to` says."""
+        """Discard the buffer and continue at `offset`, or at `reset_to` if `offset` is UNKNOWN."""
         self.version += 1
         self.awaits_committed = False
         self.current = None
@@ -111,7 +114,7 @@ class PartitionState:
             self.initial_offset = offset
 
     def refetch_from(self, offset: int) -> None:
-        """Drop the buffer, but leave the records that the application holds unfinished."""
+        """Discard the buffer and fetch from `offset`. Unlike `seek`, this keeps leases valid."""
         self.records.clear()
         self.batches.clear()
         self.buffered_bytes = 0
@@ -120,24 +123,28 @@ class PartitionState:
         self.retry_at = 0.0
 
     def take_batch(self) -> FetchedBatch:
-        """Remove the first batch, or what is left of it, from the buffer."""
+        """Remove the first batch, or its unread remainder, from the buffer and return it."""
         self._close_batch()
         self.current = batch = self.batches.popleft()
         self.buffered_bytes -= batch.size_bytes
         return batch
 
     def open_batch(self) -> None:
-        """Decode the first batch into `records`. One that cannot be read is not skipped."""
+        """Decode the first batch into `records`.
+
+        If decoding fails, store the error and fetch the batch again instead of skipping it.
+        """
         batch = self.take_batch()
         try:
-            # A new deque: a loop that holds the old one has a lease on the old batch.
+            # Use a new deque, because a loop that still holds the old one has a lease on the old
+            # batch.
             self.records = deque(batch.records())
         except ClientError as error:
             self.refetch_from(batch.first_offset)
             self.error = error
 
     def put_back(self, batch: FetchedBatch) -> None:
-        """Return records to their place in the buffer."""
+        """Put a batch back into the buffer, in offset order."""
         self._close_batch()
         insort(self.batches, batch, key=lambda each: each.first_offset)
         self.buffered_bytes += batch.size_bytes

@@ -1,4 +1,4 @@
-"""Finds the offsets of partitions that have none: the group's, else a log's start or end."""
+"""Looks up where to start in a partition: at the committed offset, or at an end of the log."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from minikafka_client.offsets import FoundOffset, ask_leaders, raise_worst
 
 
 class PositionResolver:
-    """Looks positions up in the background, and for callers that wait for one."""
+    """Looks up missing positions, both in the background and for callers that wait for one."""
 
     def __init__(
         self,
@@ -47,14 +47,14 @@ class PositionResolver:
                 await subscriptions.lookup_due.wait()
 
     async def resolve(self, states: Collection[PartitionState], deadline: float) -> None:
-        """Return once these partitions have positions. Raises Timeout, BrokerError."""
-        while _unresolved(states):  # again after a seek meanwhile
+        """Wait until these partitions have positions. Raise BrokerError or Timeout on failure."""
+        while _unresolved(states):  # A seek during the lookup can make a position unknown again.
             await self._cluster.retry(
                 lambda: self._attempt(_unresolved(states), deadline), deadline
             )
 
     async def _attempt(self, states: list[PartitionState], deadline: float) -> None:
-        """Resolve what can be; raises ClientError if something could not."""
+        """Resolve as many positions as possible, and raise ClientError if any lookup failed."""
         if not states:
             return
         cluster = self._cluster
@@ -78,13 +78,17 @@ class PositionResolver:
             for state in _still_wanted(versions):
                 if state.place in found:
                     state.begin_at(found[state.place].offset)
-            # Only now, so that all are in the first fetch, which may be a long poll.
+            # Wake the fetcher only now, so that all partitions join the first fetch, which may be a
+            # long poll.
             self._subscriptions.fetch_due.set()
 
     async def _apply_committed(
         self, versions: dict[PartitionState, int], deadline: float
     ) -> Failures:
-        """A partition that fails (an open transaction holds its offset) does not delay others."""
+        """Set positions from the committed offsets and return the errors by partition.
+
+        A partition whose offset is pending in an open transaction does not delay the others.
+        """
         places = [state.place for state in _still_wanted(versions) if state.awaits_committed]
         if self._coordinator is None or not places:
             return {}
@@ -102,5 +106,5 @@ def _unresolved(states: Collection[PartitionState]) -> list[PartitionState]:
 
 
 def _still_wanted(versions: dict[PartitionState, int]) -> list[PartitionState]:
-    """Those that were neither resolved by another attempt nor moved by a seek meanwhile."""
+    """Return the partitions that still have no position and have not been moved by a seek."""
     return [state for state in _unresolved(versions) if state.version == versions[state]]

@@ -1,4 +1,4 @@
-"""Hands buffered records and errors to the application's tasks, any number of them."""
+"""Returns buffered records and errors to the application, which may read from several tasks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ _STEPS_PER_BATCH: Final = 16
 
 
 class Reader:
-    """Every read finishes the task's previous lease, and grants a new one."""
+    """Serves the consumer's reads. Each read finishes the task's previous lease and grants a new
+    one.
+    """
 
     def __init__(
         self,
@@ -49,17 +51,17 @@ class Reader:
         self._has_raised_fatal = False
 
     def stop(self) -> None:
-        """End every loop at its next step. Any thread may call this."""
+        """Make every loop exit before its next record. This method is thread-safe."""
         self._is_stopped = True
         call_in_loop(self._loop, self._subscriptions.changed)
 
     def close(self) -> None:
-        """As `stop`, and new reads raise Closed."""
+        """Stop all loops and make later reads raise Closed."""
         self._is_closed = True
         self.stop()
 
     async def records(self, timeout_ms: float | None) -> AsyncIterator[ConsumerRecord[Any, Any]]:
-        """See `Consumer.records`. The inner loop is the hot path (bench/sdk/consume.py)."""
+        """Implement `Consumer.records`. The inner loop is the hot path (bench/sdk/consume.py)."""
         self._check_open()
         leases, deserializer, time_slice = self._leases, self._deserializer, self._slice
         while (state := await self._next(self._deadline(timeout_ms), decoded=True)) is not None:
@@ -82,7 +84,6 @@ class Reader:
             leases.finish(lease)
 
     async def batches(self, timeout_ms: float | None) -> AsyncIterator[FetchedBatch[Any, Any]]:
-        """See `Consumer.batches`."""
         self._check_open()
         while (taken := await self._next_batch(timeout_ms)) is not None:
             lease, batch = taken
@@ -94,7 +95,6 @@ class Reader:
             self._leases.finish(lease)
 
     async def next_batch(self, timeout_ms: float | None) -> FetchedBatch[Any, Any] | None:
-        """See `Consumer.next_batch`."""
         taken = await self._next_batch(timeout_ms)
         if taken is None:
             self._check_open()
@@ -122,15 +122,16 @@ class Reader:
         return None
 
     async def _next(self, deadline: float | None, *, decoded: bool) -> PartitionState | None:
-        """A partition that has records; None at the deadline and after `stop`.
+        """Wait for a partition that has records. Return None at the deadline or after `stop`.
 
-        Nothing is taken here, so a read that is cancelled loses nothing.
+        This method takes no records from the buffer, so a cancelled read loses none.
         """
         check_loop(self._loop)
         self._leases.finish_previous()
         if self._slice.steps_left <= 0 or self._is_stopped:
             await self._slice.renew()
-        if self._has_raised_fatal:  # a loop that logs and reads again must not spin
+        # Sleep so that an application that logs the error and reads again does not spin.
+        if self._has_raised_fatal:
             left_s = self._retry_backoff_s if deadline is None else deadline - self._now()
             await asyncio.sleep(min(self._retry_backoff_s, left_s))
         expired = False
@@ -142,7 +143,7 @@ class Reader:
         return None
 
     def _poll(self, decoded: bool) -> PartitionState | None:
-        """Raises the error that is due, if any."""
+        """Return a partition that has records, or None. Raise a pending error if there is one."""
         if (failure := self._errors.take()) is not None:
             self._has_raised_fatal = failure is self._errors.fatal
             raise failure
@@ -164,7 +165,7 @@ class Reader:
         return None
 
     async def _wait(self, deadline: float | None) -> bool:
-        """Wait until there may be something to return. False if the deadline came first."""
+        """Wait until a record or an error may be available. Return False at the deadline."""
         self._subscriptions.readable.clear()
         try:
             async with asyncio.timeout_at(deadline):
@@ -176,12 +177,16 @@ class Reader:
         return True
 
     async def _prepare(self, deserializer: RecordDeserializer, state: PartitionState) -> None:
-        """Look up schemas. As a task it outlives short reads, and delays no other partition."""
+        """Let the deserializers fetch the schemas for a partition's decoded records.
+
+        This runs as a separate task, so it survives short read timeouts and delays no other
+        partition.
+        """
         records = state.records
         try:
             await deserializer.prepare(state.place.topic, records)
         except ClientError as error:
-            if records:  # else a seek has dropped them
+            if records:  # If `records` is empty, a seek has discarded them.
                 state.refetch_from(state.position)
                 state.error = error
         state.is_preparing = False
@@ -194,11 +199,12 @@ class Reader:
         try:
             await call_hook(self._on_unreadable, error)
         except BaseException:
-            self._leases.give_back(lease)  # it has not reached a dead-letter topic, for instance
+            # The hook may have failed to save the record, so the record is delivered again.
+            self._leases.give_back(lease)
             raise
 
     def _refill(self, state: PartitionState) -> None:
-        """Wake the fetcher if the batch just taken has made room for another fetch."""
+        """Wake the fetcher if taking the last batch brought the buffer below the threshold."""
         assert state.current is not None, "a batch was taken"
         if 0 < self._refill_below_bytes - state.buffered_bytes <= state.current.size_bytes:
             self._subscriptions.fetch_due.set()
@@ -218,7 +224,10 @@ def _deserialize(deserializer: RecordDeserializer, raw: ConsumerRecord) -> Consu
 def _deserialize_batch(
     deserializer: RecordDeserializer, state: PartitionState
 ) -> FetchedBatch[Any, Any]:
-    """Take the open records up to an unreadable one. If that is the first, take and raise it."""
+    """Take and deserialize the decoded records up to the first unreadable one.
+
+    If the very first record is unreadable, take it and raise DeserializationError.
+    """
     assert state.current is not None, "its records are open"
     raw = state.records
     records = [_deserialize(deserializer, raw.popleft())]
@@ -226,7 +235,7 @@ def _deserialize_batch(
         try:
             records.append(_deserialize(deserializer, raw[0]))
         except DeserializationError:
-            break  # the next read begins with it
+            break  # The next read starts with the unreadable record.
         raw.popleft()
     end = raw[0].offset if raw else state.current.next_offset
     return state.current.part(records[0].offset, end, records)

@@ -1,7 +1,8 @@
-"""A started consumer: its parts wired together, its background tasks, and their end.
+"""Connects the parts of a running consumer, runs its background tasks, and closes it.
 
-A background task that ends with an exception fails the consumer: every read raises it, and the
-member leaves its group. Closing runs in a task of its own, so it happens once, whoever asks.
+If a background task raises an exception, the consumer fails: every read raises the exception, and
+the member leaves its group. Closing runs in a separate task, so it happens only once even if
+several tasks call `close`.
 """
 
 from __future__ import annotations
@@ -36,13 +37,15 @@ logger = logging.getLogger(__name__)
 
 _REVIEW_EVERY_S: Final = 1.0
 _REVIEWS_PER_REFRESH: Final = 5
-"""Only metadata tells of new partitions, and of a new leader while the old one hangs."""
+"""Metadata is refreshed this often, because fetches reveal neither new partitions nor the
+replacement of a hanging leader.
+"""
 _ENDS_WITHIN_S: Final = 2.0
-"""How long `start` waits for the ends of partitions: one that is offline must not prevent it."""
+"""How long `start` waits for end offsets. An offline partition must not prevent the start."""
 
 
 class ConsumerRuntime:
-    """Everything that exists between `Consumer.start` and `Consumer.close`."""
+    """The state of a consumer between `Consumer.start` and `Consumer.close`."""
 
     def __init__(self, cluster: Cluster, settings: ConsumerSettings) -> None:
         self.cluster = cluster
@@ -70,18 +73,17 @@ class ConsumerRuntime:
 
     @property
     def committer(self) -> OffsetCommitter:
-        """Raises ConfigError without a group."""
+        """The offset committer. Raises ConfigError if the consumer has no group."""
         if self._committer is None:
             raise ConfigError("the consumer has no group: pass group= to commit offsets")
         return self._committer
 
     @property
     def in_hook(self) -> bool:
-        """Whether the running code is part of a rebalance hook."""
+        """Whether the calling code runs inside a rebalance hook."""
         return self._member is not None and self._member.handover.hooks.is_caller
 
     async def start(self) -> None:
-        """See `Consumer.start`."""
         cluster, settings = self.cluster, self._settings
         connect_s = cluster.config.connect_timeout_s
         deadline = cluster.deadline(connect_s if settings.is_member else None)
@@ -128,7 +130,7 @@ class ConsumerRuntime:
             self._member.subscribe(self._topics.subscribed())
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        """Start a task without which reads would wait for ever, and that only `close` cancels."""
+        """Start an essential background task. If the application cancels it, the consumer fails."""
 
         def ended(task: asyncio.Task[None]) -> None:
             if task.cancelled() and self._closing is None:
@@ -139,14 +141,13 @@ class ConsumerRuntime:
     def _register_gauges(self) -> None:
         gauge, leases = self.cluster.metrics.gauge, self.subscriptions.leases
         states, now = self.subscriptions.assigned.values(), asyncio.get_running_loop().time
-        # Copied before they are walked, because another thread may ask.
+        # The gauges copy `states` before iterating, because another thread may read them.
         gauge("assigned-partitions", lambda: len(states))
         gauge("records-lag-max", lambda: max((each.lag or 0 for each in [*states]), default=0))
         gauge("fetch-buffer-bytes", lambda: sum(each.buffered_bytes for each in [*states]))
         gauge("unfinished-age-max", lambda: 1000 * leases.oldest_age_s(now()))
 
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
-        """See `Consumer.assign`."""
         if self._settings.is_member:
             raise ConfigError("the group assigns partitions: give topics or assign, not both")
         for place, state in list(self.subscriptions.assigned.items()):
@@ -156,7 +157,7 @@ class ConsumerRuntime:
                 self.subscriptions.remove(state)
         self._topics.assign_manually(offsets)
 
-    # --- changes of the cluster
+    # --- cluster changes
 
     def _watched_topics(self) -> Collection[str] | None:
         if self._topics.needs_all_topics:
@@ -171,7 +172,7 @@ class ConsumerRuntime:
             await self._update_due.wait()
 
     async def _review(self) -> None:
-        """Regularly look for the reasons for silence that no fetch response would tell."""
+        """Check periodically for forbidden topics, missing partitions, stalls and old leases."""
         cluster, overdue_s = self.cluster, self._settings.group.rebalance_timeout_ms / 1000
         for turn in itertools.count(1):
             for refusal in self._topics.refusals():
@@ -184,7 +185,7 @@ class ConsumerRuntime:
             if turn % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:
                 cluster.refresh_soon()
 
-    # --- the end
+    # --- closing
 
     def _task_failed(self, name: str, failure: BaseException) -> None:
         self.errors.fail(name.partition("/")[2], failure)
@@ -212,7 +213,6 @@ class ConsumerRuntime:
         return min(DRAIN_SHARE * timeout_s, timeout_s if wanted_ms is None else wanted_ms / 1000)
 
     async def close(self, timeout_s: float) -> None:
-        """See `Consumer.close`."""
         is_first = self._closing is None
         if self._closing is None:
             if self.cluster.closed:
@@ -221,12 +221,12 @@ class ConsumerRuntime:
             leaving = self._leave(timeout_s)
             self._closing = self._scope.spawn(self._close(leaving, timeout_s), "closing")
         if self.in_hook or self._closing.done():
-            return  # closing waits for the hook, so the hook cannot wait for it
+            return  # Closing waits for the hook, so the hook must not wait for closing.
         assert self._leaving is not None, "closing begins with it"
         self.subscriptions.leases.stop_waiting_for_caller()
         try:
             await asyncio.wait([self._closing], timeout=timeout_s)
-        finally:  # out of time, or cancelled: disconnect now
+        finally:  # If the wait timed out or was cancelled, disconnect immediately.
             self._leaving.cancel()
             await asyncio.wait([self._closing])
         hook_error = self._closing.result()

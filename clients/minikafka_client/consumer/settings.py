@@ -1,4 +1,4 @@
-"""The consumer's options after they have been checked; durations in ms."""
+"""The consumer's validated options. Durations are in milliseconds."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RESETS: Final[Mapping[str, int | None]] = {**STARTS, "error": None}
 
 
 class FetchSettings(NamedTuple):
-    """What a fetch asks for, and how its response is treated."""
+    """The options that control Fetch requests and the handling of their responses."""
 
     max_wait_ms: int
     min_bytes: int
@@ -33,17 +33,18 @@ class FetchSettings(NamedTuple):
     isolation_level: int
     check_crcs: bool
     reset_to: int | None
-    """EARLIEST or LATEST for an offset that is out of range; None to raise."""
+    """Where to continue if an offset is out of range: EARLIEST, LATEST, or None to raise an error.
+    """
     rack: str
 
     @property
     def refill_below_bytes(self) -> int:
-        """A partition is fetched again when less than this is buffered."""
+        """The buffer size below which a partition is fetched again."""
         return max(1, self.partition_max_bytes // 2)
 
 
 class ConsumerSettings(NamedTuple):
-    """See `Consumer`."""
+    """The options of a consumer, which the `Consumer` class documents."""
 
     topics: tuple[str, ...]
     pattern: re.Pattern[str] | None
@@ -61,11 +62,11 @@ class ConsumerSettings(NamedTuple):
 
     @property
     def is_member(self) -> bool:
-        """Whether a group assigns the partitions."""
+        """Whether the consumer joins a group that assigns its partitions."""
         return self.group_id is not None and (bool(self.topics) or self.pattern is not None)
 
     def check(self) -> None:
-        """Raises ConfigError for what would otherwise fail later, in the background."""
+        """Raise ConfigError for an invalid option that would otherwise fail in the background."""
         if self.group_id == "" or not isinstance(self.group_id, str | None):
             raise ConfigError(f"group is {self.group_id!r}: a name, or None for no group")
         at_least("fetch_max_wait_ms", self.fetch.max_wait_ms, 0)
@@ -82,14 +83,17 @@ class ConsumerSettings(NamedTuple):
 
 
 def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:
-    """What an option's value stands for. Raises ConfigError."""
+    """Return `choices[given]`, or raise a ConfigError that lists the choices for option `name`."""
     if given not in choices:
         raise ConfigError(f"{name} is {given!r}: {' or '.join(map(repr, choices))}")
     return choices[given]
 
 
 def topic_names(given: Iterable[object]) -> tuple[str, ...]:
-    """Names, and collections of names, as one tuple. Raises ConfigError."""
+    """Flatten topic names and collections of names into a tuple without duplicates.
+
+    Raise ConfigError for an item that is not a topic name.
+    """
     names: list[str] = []
     for each in given:
         if isinstance(each, str) and each and not each.startswith("^"):
@@ -105,7 +109,7 @@ def topic_names(given: Iterable[object]) -> tuple[str, ...]:
 
 
 def topic_pattern(given: str | re.Pattern[str] | None) -> re.Pattern[str] | None:
-    """Raises ConfigError."""
+    """Compile the `pattern` option. Raise ConfigError if it is not a regular expression."""
     try:
         return None if given is None else re.compile(given)
     except (re.error, TypeError) as error:

@@ -1,4 +1,4 @@
-"""Which assigned partitions do not advance although the application would read them, and why."""
+"""Detects the assigned partitions that make no progress, and finds the reason."""
 
 from __future__ import annotations
 
@@ -13,26 +13,34 @@ _LATE_S: Final = 1.0
 
 
 class Stall(NamedTuple):
-    """A partition has stood at `offset` (-1 if unknown) for at least `duration_ms`."""
+    """The description of a partition that delivers no records, from `Consumer.stalls`.
+
+    Attributes:
+        offset: The partition's position, or -1 if it is unknown.
+        duration_ms: The minimum time for which the partition has been stalled.
+        reason: A message that explains the stall.
+        is_failure: True if requests are failing. False if the partition is only waiting, for
+            example for a rebalance or an open transaction.
+    """
 
     offset: int
     duration_ms: float
     reason: str
     is_failure: bool
-    """Whether requests fail. Otherwise it waits, as for a rebalance or an open transaction."""
 
 
 class StallWatch:
-    """Compares the partitions from one `sample` to the next."""
+    """Detects stalls by comparing consecutive samples of the partitions."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.stalls: dict[TopicPartition, Stall] = {}
-        """Replaced and never changed, so that any thread may read it."""
+        """The current stalls. The dict is replaced instead of mutated, so any thread may read it.
+        """
         self._cluster = cluster
         self._since: dict[tuple[PartitionState, int, bool], float] = {}
 
     def sample(self, states: Iterable[PartitionState]) -> None:
-        """A partition is stalled if it is hindered at the same offset in two samples in a row."""
+        """Update `stalls` with the partitions that are blocked at the same offset as last time."""
         now, since, stalls = self._cluster.deadline(0), {}, {}
         for state in states:
             if (obstacle := _obstacle(state, now)) is None:
@@ -47,7 +55,7 @@ class StallWatch:
 
 
 def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
-    """What keeps records from the application, and whether that is a failure."""
+    """Return why a partition delivers no records and whether that is a failure, or None."""
     if state.held:
         return "on_assigned has not succeeded, or the partition is being revoked", False
     if state.is_preparing:

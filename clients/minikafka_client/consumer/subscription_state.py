@@ -13,7 +13,7 @@ from minikafka_client.wakeup import Wakeup
 
 
 class SubscriptionState:
-    """Owns the partition states and the order in which they are read; wakes who waits for them."""
+    """Holds the assigned partitions and their read order, and wakes waiting tasks."""
 
     def __init__(self) -> None:
         self.assigned: dict[TopicPartition, PartitionState] = {}
@@ -24,14 +24,14 @@ class SubscriptionState:
         self._ready: dict[PartitionState, None] = {}
 
     def changed(self) -> None:
-        """Make readers and background tasks look at the state again."""
+        """Wake the readers and the background tasks, so that they recheck the state."""
         self.leases.interrupt()
         self.readable.set()
         self.fetch_due.set()
         self.lookup_due.set()
 
     def get(self, place: tuple[str, int]) -> PartitionState:
-        """Raises ConfigError if the partition is not assigned."""
+        """Return the state of a partition. Raise ConfigError if the partition is not assigned."""
         state = self.assigned.get(topic_partition(place))
         if state is None:
             raise ConfigError(
@@ -41,7 +41,11 @@ class SubscriptionState:
         return state
 
     def select(self, places: Iterable[tuple[str, int]]) -> list[PartitionState]:
-        """The states of these partitions, or of all if none is given. Raises ConfigError."""
+        """Return the states of the given partitions, or of all assigned partitions if none is
+        given.
+
+        Raise ConfigError if a partition is not assigned.
+        """
         return [self.get(place) for place in places] or list(self.assigned.values())
 
     def add(self, state: PartitionState) -> None:
@@ -50,42 +54,43 @@ class SubscriptionState:
         self.changed()
 
     def remove(self, state: PartitionState) -> None:
-        """Stop consuming a partition, and void what is under way for it."""
+        """Stop consuming a partition, and invalidate its leases and its fetch in flight."""
         del self.assigned[state.place]
         self._ready.pop(state, None)
         self.seek(state, state.position)
 
     def seek(self, state: PartitionState, offset: int) -> None:
-        """Go on at an offset."""
         state.seek(offset)
         self.changed()
 
     def reset(self, states: Iterable[PartitionState], reset_to: int) -> None:
-        """Go to EARLIEST or LATEST."""
+        """Move the position of partitions to EARLIEST or LATEST."""
         for state in states:
             state.reset_to = reset_to
             self.seek(state, UNKNOWN)
 
     def set_paused(self, states: Iterable[PartitionState], paused: bool) -> None:
-        """The application's pause. Buffered records are kept."""
+        """Pause or resume partitions for the application. Buffered records are kept."""
         for state in states:
             state.paused = paused
         self.changed()
 
     def set_held(self, states: Iterable[PartitionState], held: bool) -> None:
-        """The group member's pause, which `resume` does not end."""
+        """Hold back or release partitions during a rebalance. `Consumer.resume` does not undo a
+        hold.
+        """
         for state in states:
             state.held = held
         self.changed()
 
     def enqueue(self, state: PartitionState) -> None:
-        """Records or an error have arrived. The partition goes last, so that none starves."""
+        """Mark a partition as readable. It goes last in the queue, so no partition starves."""
         self._ready.pop(state, None)
         self._ready[state] = None
         self.readable.set()
 
     def next_ready(self) -> PartitionState | None:
-        """The first partition that has records or an error for the application."""
+        """Return the first unpaused partition that has records or an error, or None."""
         drained = []
         found = None
         for state in self._ready:
@@ -104,7 +109,7 @@ class SubscriptionState:
 
 
 def topic_partition(place: object) -> TopicPartition:
-    """An application's (topic, partition). Raises ConfigError for anything else."""
+    """Convert a `(topic, partition)` pair to a TopicPartition, or raise ConfigError."""
     match place:
         case (str(topic), int(partition)) if partition >= 0:
             return TopicPartition(topic, partition)

@@ -1,4 +1,4 @@
-"""Gives the event loop its turns while a reader has records in its buffer."""
+"""Makes a reader yield to the event loop regularly, even when records are always available."""
 
 import asyncio
 from typing import Final
@@ -11,10 +11,10 @@ _CATCH_UP_S: Final = 0.002
 
 
 class TimeSlice:
-    """Keeps a handler that never awaits from starving heartbeats, commits and signals.
+    """Keeps an application that never awaits from starving heartbeats, commits and signals.
 
-    The loop's clock may stand still within a turn (uvloop), so the slice is counted in steps, and
-    their number follows the time that the previous slice took.
+    The clock of uvloop does not advance within an event loop iteration. A slice is therefore
+    measured in steps, and the number of steps adapts to the duration of the previous slice.
     """
 
     def __init__(self) -> None:
@@ -22,11 +22,11 @@ class TimeSlice:
         self._began = 0.0
 
     def restart(self, now: float) -> None:
-        """The reader has waited, so the loop has had its turn."""
+        """Start a new slice after the event loop has had a chance to run."""
         self.steps_left, self._began = self._steps, now
 
     async def renew(self) -> None:
-        """Let the loop run."""
+        """Yield to the event loop, adjust the number of steps, and start a new slice."""
         now = asyncio.get_running_loop().time
         await yield_to_loop()
         used_s = now() - self._began
@@ -35,5 +35,5 @@ class TimeSlice:
         else:
             self._steps = max(1, int(self._steps * _TIME_SLICE_S / used_s))
             if used_s > 2 * _TIME_SLICE_S:
-                await asyncio.sleep(_CATCH_UP_S)  # a heartbeat takes several turns
+                await asyncio.sleep(_CATCH_UP_S)  # A heartbeat needs several event loop iterations.
         self.restart(now())

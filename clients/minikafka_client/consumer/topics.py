@@ -1,7 +1,7 @@
-"""Follows the consumer's topics as they are created, grown, deleted and created again.
+"""Tracks the consumer's topics as they are created, extended, deleted and recreated.
 
-`start="latest"` means "what is written from now on". So it is fixed when the consumer starts, and a
-partition that appears later is read from its beginning.
+`start="latest"` means all records that are written after the consumer starts. The end offsets are
+therefore looked up at startup, and a partition that appears later is read from its beginning.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 
 class TopicTracker:
-    """Knows which topics are subscribed, and where a newly assigned partition begins."""
+    """Tracks the subscribed topics and decides where a newly assigned partition starts."""
 
     def __init__(
         self, cluster: Cluster, subscriptions: SubscriptionState, settings: ConsumerSettings
@@ -34,20 +34,23 @@ class TopicTracker:
         self._settings = settings
         self._is_manual = False
         self._missing: set[TopicPartition] = set()
-        # What is not new: partitions that were there at the start, and topics that the consumer
-        # was not allowed to see then.
+        # These do not count as new: the partitions that existed at startup, and the topics that the
+        # consumer was not authorized to see then.
         self._old_partitions: dict[TopicPartition, UUID | None] = {}
         self._hidden_topics: set[str] = set()
-        # What `latest` means in the next assignment.
+        # The offsets that `start="latest"` uses in the next assignment.
         self._latest: dict[TopicPartition, int] = {}
 
     @property
     def needs_all_topics(self) -> bool:
-        """Whether a pattern has to be matched against the cluster's topics."""
+        """Whether the metadata of all topics is needed to match a pattern."""
         return self._settings.pattern is not None and not self._is_manual
 
     def subscribed(self) -> list[str]:
-        """The named topics, and the existing ones that match the pattern and are not internal."""
+        """Return the named topics and the existing non-internal topics that match the pattern.
+
+        After a manual assignment, return the topics of the assigned partitions instead.
+        """
         if self._is_manual:
             return sorted({place.topic for place in self._subscriptions.assigned})
         names = set(self._settings.topics)
@@ -62,7 +65,7 @@ class TopicTracker:
         return sorted(names)
 
     def refusals(self) -> list[BrokerError]:
-        """The subscribed topics that waiting does not bring: forbidden ones, invalid names."""
+        """Return the permanent errors of subscribed topics, such as a missing ACL."""
         infos = map(self._cluster.topics.get, self.subscribed())
         return [
             BrokerError(info.error_code, info.name)
@@ -71,7 +74,7 @@ class TopicTracker:
         ]
 
     def log_missing_partitions(self) -> None:
-        """Warn once of assigned partitions that their topics do not have."""
+        """Log one warning for assigned partitions that do not exist in their topic."""
         missing = {
             place
             for place in self._subscriptions.assigned
@@ -84,7 +87,9 @@ class TopicTracker:
         self._missing = missing
 
     async def start(self, deadline: float) -> None:
-        """Get the first metadata. Without a group, wait for named topics. Raises ClientError."""
+        """Fetch the initial metadata. Unless the consumer joins a group, wait for the topics to
+        exist.
+        """
         cluster, settings = self._cluster, self._settings
         if settings.pattern is not None:
             await cluster.refresh(None, cluster.remaining(deadline))
@@ -98,7 +103,7 @@ class TopicTracker:
                     await cluster.topic(topic, deadline)
 
     async def note_ends(self, deadline: float) -> None:
-        """Remember the ends of all partitions for a member's first assignment, if they are told."""
+        """Look up the end offsets for a member's first assignment. A failure is only logged."""
         asked = dict.fromkeys(self._partitions(), LATEST)
         isolation_level = self._settings.fetch.isolation_level
         found: dict[TopicPartition, FoundOffset] = {}
@@ -109,7 +114,7 @@ class TopicTracker:
         self._latest = {place: each.offset for place, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:
-        """A partition that comes straight back, and has no committed offset, must skip nothing."""
+        """Remember a revoked partition's progress, in case it is reassigned without a commit."""
         if self._settings.start == LATEST:
             self._latest[state.place] = self._subscriptions.leases.finished_offset(state)
 
@@ -119,11 +124,12 @@ class TopicTracker:
         for state in states:
             self._subscriptions.add(state)
         if states:
-            self._latest = {}  # by a later rebalance, other members have read on
+            # By the next rebalance, other members will have read past these offsets.
+            self._latest = {}
         return states
 
     def assign_manually(self, offsets: Mapping[TopicPartition, int | None]) -> None:
-        """Add these partitions and seek to the offsets; stop following the subscription."""
+        """Add partitions, seek to their offsets if given, and stop following the subscription."""
         subscriptions = self._subscriptions
         self._is_manual = True
         self.assign(place for place in offsets if place not in subscriptions.assigned)
@@ -132,7 +138,7 @@ class TopicTracker:
                 subscriptions.seek(subscriptions.assigned[place], max(offset, UNKNOWN))
 
     def update(self) -> None:
-        """Bring the assignment in line with the metadata."""
+        """Update the assignment for topics that were created, extended, deleted or recreated."""
         subscriptions = self._subscriptions
         assigns_itself = not (self._is_manual or self._settings.is_member)
         subscribed = set(self.subscribed())

@@ -1,5 +1,5 @@
-"""Membership in a consumer group, by the classic protocol or by that of KIP-848.
+"""Membership in a consumer group, with the classic protocol or the protocol of KIP-848.
 
-This package decides which partitions a member owns. What owning them means (positions, commits,
-the application's hooks) is the matter of `minikafka_client.consumer`.
+This package decides which partitions a member owns. `minikafka_client.consumer` handles the
+positions, commits and hooks of those partitions.
 """

@@ -1,8 +1,9 @@
-"""A member of a classic group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+"""Membership in a classic group, using JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 
-With an eager assignor a member gives up all partitions before it joins. If all of its assignors
-are cooperative it keeps consuming, gives up what it is told to, and joins again so that others can
-have that (KIP-429). The leader computes the assignment, and watches the metadata it was based on.
+With an eager assignor, a member revokes all its partitions before it joins. If all its assignors
+are cooperative, the member keeps consuming, revokes only the partitions that it loses, and joins
+again so that other members can receive them (KIP-429). The group's leader computes the assignment
+and watches the metadata that the assignment was based on.
 """
 
 from __future__ import annotations
@@ -50,7 +51,11 @@ _JOIN_SLACK_S: Final = 5.0
 
 
 class ClassicMembership(Membership):
-    """Joins whenever the group rebalances, the subscription changes, or (as leader) a topic."""
+    """A member of a classic group.
+
+    It rejoins when the group rebalances or its subscription changes. The leader also rejoins when
+    the partition count of a subscribed topic changes.
+    """
 
     def __init__(
         self,
@@ -64,13 +69,14 @@ class ClassicMembership(Membership):
         self._must_join = True
         self._join_backoff = cluster.backoff()
         self._owned: list[TopicPartition] = []
-        # The last assignment. An eager member still names it after revoking, for sticky assignors.
+        # The last assignment. An eager member reports it even after revoking it, for sticky
+        # assignors.
         self._claimed: list[TopicPartition] = []
         self._assigned_counts: dict[str, int] = {}
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The member's own topics and, for the leader, those of all other members."""
+        """The member's topics and, if it is the leader, the topics of all other members."""
         return {*self._topics, *self._assigned_counts}
 
     def subscribe(self, topics: list[str]) -> None:
@@ -81,7 +87,10 @@ class ClassicMembership(Membership):
             self._request_join()
 
     async def leave(self, deadline: float) -> None:
-        """A static member says nothing, and so keeps its partitions for a session (KIP-345)."""
+        """Send LeaveGroup, unless the member is static.
+
+        A static member keeps its partitions until its session expires (KIP-345).
+        """
         coordinator = self._coordinator
         if not coordinator.member_id or self._settings.instance_id is not None:
             return
@@ -108,7 +117,7 @@ class ClassicMembership(Membership):
         )
         answer = await coordinator.ask(request, HeartbeatResponse, deadline, 4)
         if not coordinator.is_in_generation(generation):
-            return  # the response is about a generation that the member has left
+            return  # The response belongs to a generation that the member has already left.
         if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
             self._request_join()
         else:
@@ -153,13 +162,14 @@ class ClassicMembership(Membership):
         added = sorted(set(assignment).difference(self._owned))
         self._owned = self._claimed = assignment
         if revoked:
-            self._must_join = True  # only the next rebalance gives them to another member
+            # Another rebalance is needed to assign the revoked partitions to other members.
+            self._must_join = True
             await self._listener.revoked(revoked)
         if not self._is_fenced and not self._is_stopping:
             await self._listener.assigned(added)
 
     async def _join_and_sync(self) -> list[TopicPartition] | None:
-        """The member's assignment; None if it has to join again at once."""
+        """Join the group and return the member's assignment, or None if it must join again."""
         coordinator, settings = self._coordinator, self._settings
         self._must_join = False
         self._assigned_counts = {}
@@ -203,7 +213,8 @@ class ClassicMembership(Membership):
         topics = sorted({topic for each in members.values() for topic in each.topics})
         await self._cluster.refresh(topics, self._cluster.config.request_timeout_s, create=False)
         self._assigned_counts = self._partition_counts(topics)
-        if joined.skip_assignment:  # a static leader is back, and the assignment stands (KIP-814)
+        # A static leader has restarted, and the existing assignment remains valid (KIP-814).
+        if joined.skip_assignment:
             return {}
         assignors = {each.name: each for each in self._settings.assignors}
         return run_assignor(assignors[joined.protocol_name or ""], members, self._assigned_counts)
@@ -232,7 +243,7 @@ class ClassicMembership(Membership):
         return read_assignment(answer.assignment)
 
     async def _ask_patiently(self, request: Message, response: type[R], at_most: int) -> R:
-        """The coordinator holds these responses back until the slowest member is there."""
+        """Send JoinGroup or SyncGroup with a timeout that allows for the slowest member."""
         timeout_s = self._settings.rebalance_timeout_ms / 1000 + _JOIN_SLACK_S
         deadline = self._cluster.deadline(timeout_s)
         return await self._coordinator.ask(
@@ -240,7 +251,7 @@ class ClassicMembership(Membership):
         )
 
     def _partition_counts(self, topics: Iterable[str]) -> dict[str, int]:
-        """0 for a topic that does not exist."""
+        """Return the partition count of each topic, or 0 if the topic does not exist."""
         counts = dict.fromkeys(topics, 0)
         for topic in counts:
             info = self._cluster.topics.get(topic)

@@ -1,4 +1,4 @@
-"""The subscriptions and assignments that members of a classic group exchange as opaque bytes."""
+"""Encodes and decodes the subscriptions and assignments that classic group members exchange."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _ASSIGNMENT_VERSION: Final = 1
 
 
 def write_subscription(subscription: Subscription) -> bytes:
-    """The metadata of one protocol in JoinGroup."""
+    """Encode a subscription as the protocol metadata of a JoinGroup request."""
     message = subscription_schema.ConsumerProtocolSubscription(
         topics=sorted(subscription.topics),
         user_data=subscription.user_data,
@@ -40,7 +40,7 @@ def write_subscription(subscription: Subscription) -> bytes:
 
 
 def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
-    """Raises BrokerError if the bytes are no subscription."""
+    """Decode a member's subscription. Raise BrokerError if the bytes are malformed."""
     found = _read(subscription_schema.ConsumerProtocolSubscription, data)
     owned = [
         TopicPartition(each.topic, number)
@@ -53,7 +53,7 @@ def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
 
 
 def write_assignment(places: Iterable[TopicPartition]) -> bytes:
-    """The assignment of one member in SyncGroup."""
+    """Encode one member's assignment for a SyncGroup request."""
     message = assignment_schema.ConsumerProtocolAssignment(
         assigned_partitions=[
             assignment_schema.TopicPartition(topic=topic, partitions=partitions)
@@ -64,7 +64,10 @@ def write_assignment(places: Iterable[TopicPartition]) -> bytes:
 
 
 def read_assignment(data: bytes) -> list[TopicPartition]:
-    """A member that the leader left out gets empty bytes. Raises BrokerError for other garbage."""
+    """Decode a member's assignment. Raise BrokerError if the bytes are malformed.
+
+    Empty bytes mean that the leader assigned nothing to the member.
+    """
     if not data:
         return []
     found = _read(assignment_schema.ConsumerProtocolAssignment, data)
@@ -76,7 +79,10 @@ def read_assignment(data: bytes) -> list[TopicPartition]:
 
 
 def _read(schema: type[M], data: bytes) -> M:
-    """Later versions only append fields, so they are read as the latest known one."""
+    """Decode a versioned message.
+
+    Newer versions only append fields, so they are decoded as the latest known version.
+    """
     try:
         version = min(max(_VERSION.unpack_from(data)[0], 0), schema.versions[1])
         return decode(schema, version, data, _VERSION.size)[0]

@@ -1,8 +1,8 @@
-"""What both group protocols have in common: heartbeats, the session, and being fenced.
+"""The heartbeats, the session and the fencing that both group protocols share.
 
-A member has two tasks. `heartbeat_forever` talks to the coordinator and never waits for the
-application. `reconcile_forever` changes the owned partitions and awaits the listener, one call at
-a time. Either raises only what ends the membership for good.
+A member runs two tasks. `heartbeat_forever` talks to the coordinator and never waits for the
+application. `reconcile_forever` changes the owned partitions and awaits the listener, one call at a
+time. Both raise only errors that end the membership permanently.
 """
 
 from __future__ import annotations
@@ -31,23 +31,26 @@ _FENCED: Final = (
 
 
 class RebalanceListener(Protocol):
-    """Acts on changes of ownership."""
+    """Receives the changes to the set of partitions that a member owns."""
 
     async def assigned(self, places: list[TopicPartition]) -> None:
-        """A rebalance has added these partitions, possibly none."""
+        """Start consuming the partitions that a rebalance has added. The list may be empty."""
 
     async def revoked(self, places: list[TopicPartition]) -> None:
-        """Another member gets these partitions once this returns."""
+        """Stop consuming these partitions. Other members receive them after this returns."""
 
     def fenced(self) -> None:
-        """All partitions may have other owners already. May come during any other call."""
+        """Drop all partitions immediately, because other members may already own them.
+
+        This method can be called while another method of the listener is still running.
+        """
 
     async def lost(self) -> None:
-        """Follows `fenced`, after the call that was running."""
+        """Clean up after `fenced`, once the listener's running call has finished."""
 
 
 class Membership(ABC):
-    """One member of a group. Its id and generation are kept in `coordinator`, for commits."""
+    """One member of a group. Its id and generation are stored in `coordinator` for commits."""
 
     def __init__(
         self,
@@ -75,23 +78,26 @@ class Membership(ABC):
 
     @abstractmethod
     def subscribe(self, topics: list[str]) -> None:
-        """Set the topics, sorted. Called after each metadata update, also if they are the same."""
+        """Set the sorted list of subscribed topics.
+
+        This method is called after every metadata update, even if the topics have not changed.
+        """
 
     @abstractmethod
     async def leave(self, deadline: float) -> None:
-        """Leave the group, after both tasks have ended. Raises ClientError."""
+        """Leave the group after both tasks have exited. Raise ClientError on failure."""
 
     @abstractmethod
     async def _heartbeat(self, deadline: float) -> None:
-        """Send one heartbeat, if the member is in a state to. Raises ClientError."""
+        """Send one heartbeat if the member's state allows it. Raise ClientError on failure."""
 
     @abstractmethod
     async def _reconcile(self) -> bool:
-        """Take one step towards the group's assignment; False if there is nothing to do."""
+        """Take one step towards the target assignment. Return False if there is nothing to do."""
 
     @abstractmethod
     def _reset(self, cause: ClientError) -> None:
-        """Forget the generation and the partitions, in order to join anew."""
+        """Forget the generation and the partitions, so that the member joins again."""
 
     def stop_reconciling(self) -> None:
         """Make `reconcile_forever` return after its current step."""
@@ -99,7 +105,7 @@ class Membership(ABC):
         self._reconciliation_due.set()
 
     async def reconcile_forever(self) -> None:
-        """Follow the group's assignment until `stop_reconciling`."""
+        """Apply the group's assignments until `stop_reconciling` is called."""
         while not self._is_stopping:
             if self._is_fenced:
                 await self._listener.lost()
@@ -109,9 +115,12 @@ class Membership(ABC):
                 await self._reconciliation_due.wait()
 
     async def heartbeat_forever(self) -> None:
-        """Keep the session alive. A coordinator that moves within it costs no rebalance."""
+        """Send heartbeats until cancelled.
+
+        If the coordinator moves and is found again within the session, no rebalance is needed.
+        """
         backoff = self._cluster.backoff()
-        # A silent coordinator is given up while there is still time to find the next.
+        # Give up on an unresponsive coordinator while there is still time to find its successor.
         timeout_s = self._settings.session_timeout_ms / 3000
         while True:
             try:

@@ -1,7 +1,8 @@
-"""A member of a group with the `consumer` protocol of KIP-848, which Kafka calls a modern group.
+"""Membership in a group with the `consumer` protocol (KIP-848), which Kafka calls a modern group.
 
 The coordinator computes the assignment and sends each member its target in a heartbeat response.
-The member revokes what is not in the target, and acknowledges that by no longer naming it.
+The member revokes the partitions that are not in the target, and acknowledges this by omitting them
+from its next heartbeat.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _TopicIdPartition = tuple[UUID, int]
 
 
 class ModernMembership(Membership):
-    """Owns the target assignment and the part of it that has been reconciled."""
+    """A member of a KIP-848 group, with its target assignment and its owned partitions."""
 
     def __init__(
         self,
@@ -44,20 +45,22 @@ class ModernMembership(Membership):
         listener: RebalanceListener,
     ) -> None:
         super().__init__(cluster, coordinator, settings, listener)
-        coordinator.member_id = str(random_uuid(cluster.random))  # chosen by the client: KIP-1082
+        # The client chooses its member id (KIP-1082).
+        coordinator.member_id = str(random_uuid(cluster.random))
         self._target: set[_TopicIdPartition] = set()
         self._owned: dict[_TopicIdPartition, TopicPartition] = {}
-        # What the coordinator is known to have. While it holds, heartbeats leave it out.
+        # The topics and partitions that the coordinator has received. Heartbeats omit them until
+        # they change.
         self._reported: tuple[list[str], set[_TopicIdPartition]] | None = None
 
     def subscribe(self, topics: list[str]) -> None:
-        """Report changed topics at once. Partition counts are watched by the coordinator."""
+        """Send a heartbeat if the topics have changed. The coordinator tracks partition counts."""
         if topics != self._topics:
             self._topics = topics
             self._heartbeat_due.set()
 
     async def leave(self, deadline: float) -> None:
-        """A static member keeps its partitions for a session."""
+        """Leave the group. A static member keeps its partitions until its session expires."""
         coordinator, instance_id = self._coordinator, self._settings.instance_id
         request = ConsumerGroupHeartbeatRequest(
             group_id=coordinator.group_id,
@@ -71,12 +74,14 @@ class ModernMembership(Membership):
 
     async def _heartbeat(self, deadline: float) -> None:
         if self._is_fenced:
-            return  # joining says that the member owns nothing, so the listener comes first
+            # Joining declares that the member owns nothing, so the listener must finish first.
+            return
         coordinator = self._coordinator
-        # The target counts as owned: the member may take it up while this request is in flight.
+        # The target is reported as owned, because the member may adopt it during this request.
         state = (self._topics, self._target.union(self._owned))
         request = self._request(None if state == self._reported else state[1])
-        self._reported = None  # after a lost response only a full request brings the target again
+        # If the response is lost, only a full request makes the coordinator resend the target.
+        self._reported = None
         answer = await coordinator.ask(request, ConsumerGroupHeartbeatResponse, deadline)
         if answer.error_code == ErrorCode.GROUP_ID_NOT_FOUND and request.member_epoch > 0:
             # The group was deleted, or became a classic one, after it had removed this member.
@@ -93,7 +98,7 @@ class ModernMembership(Membership):
             self._reconciliation_due.set()
 
     def _request(self, owned: set[_TopicIdPartition] | None) -> ConsumerGroupHeartbeatRequest:
-        """A full request, or with `owned` None one that says that nothing has changed."""
+        """Build a full heartbeat request, or one that reports no change if `owned` is None."""
         coordinator, settings = self._coordinator, self._settings
         request = ConsumerGroupHeartbeatRequest(
             group_id=coordinator.group_id,
@@ -120,7 +125,8 @@ class ModernMembership(Membership):
         if revoked := self._owned.keys() - self._target:
             await self._listener.revoked(sorted(self._owned[each] for each in revoked))
             for each in revoked:
-                self._owned.pop(each, None)  # all are gone if the member was fenced meanwhile
+                # `_owned` is already empty if the member was fenced during the call.
+                self._owned.pop(each, None)
         elif added := self._named_additions():
             self._owned |= added
             await self._listener.assigned(sorted(added.values()))
@@ -133,7 +139,7 @@ class ModernMembership(Membership):
         return True
 
     def _named_additions(self) -> dict[_TopicIdPartition, TopicPartition]:
-        """The partitions of the target that are not owned yet, as far as metadata names them."""
+        """Return the target partitions that are not owned yet and whose topic name is known."""
         names = {info.topic_id: name for name, info in self._cluster.topics.items()}
         return {
             (topic_id, index): TopicPartition(names[topic_id], index)

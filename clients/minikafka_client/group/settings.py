@@ -1,4 +1,4 @@
-"""The options of a group member, checked against the protocol that it uses."""
+"""Validates the options of a group member against its group protocol."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ _HEARTBEAT_INTERVAL_MS: Final = 3_000
 
 
 class GroupSettings(NamedTuple):
-    """Under KIP-848 the classic options have their defaults, for the fallback."""
+    """The validated group options of a consumer.
+
+    With the KIP-848 protocol, the classic options hold their defaults for use in the fallback.
+    """
 
     protocol: GroupProtocol
     instance_id: str | None
@@ -42,7 +45,7 @@ def group_settings(
     assignors: Sequence[str | Assignor] | None,
     server_assignor: str | None,
 ) -> GroupSettings:
-    """Fill in what is None. Raises ConfigError for an option that the protocol does not have."""
+    """Apply the defaults, and raise ConfigError for an option that the protocol lacks."""
     foreign: dict[str, tuple[object, str]]
     if protocol == "classic":
         foreign = {"server_assignor": (server_assignor, "use assignors")}

@@ -1,7 +1,7 @@
-"""Counters, gauges and latencies of one client, named as in Kafka's Java clients.
+"""The counters, gauges and latencies of one client, named as in Kafka's Java clients.
 
-They are plain numbers that the client updates on its event loop, once per batch or request. Nothing
-is computed until `snapshot` is called.
+The client updates plain numbers on its event loop, once per batch or request. Statistics are
+computed only when `snapshot` is called.
 """
 
 from collections import deque
@@ -10,11 +10,11 @@ from math import ceil
 from typing import Final
 
 LATENCY_WINDOW: Final = 1024
-"""Latency statistics describe this many of the most recent samples."""
+"""The number of recent samples that latency statistics are computed from."""
 
 
 class Counter:
-    """A total since the client was created; its owner adds to `value`."""
+    """A running total since the client was created. Callers add to `value` directly."""
 
     __slots__ = ("value",)
 
@@ -23,7 +23,7 @@ class Counter:
 
 
 class Latency:
-    """The most recent durations of one operation; `record(seconds)` adds one."""
+    """The most recent durations of one operation. `record(seconds)` adds a sample."""
 
     __slots__ = ("_samples_s", "record")
 
@@ -32,7 +32,7 @@ class Latency:
         self.record: Callable[[float], None] = self._samples_s.append
 
     def statistics_ms(self) -> dict[str, float]:
-        """`avg`, `p50`, `p99` (nearest rank) and `max`; all 0 before the first sample."""
+        """Return `avg`, `p50`, `p99` (nearest rank) and `max`, which are 0 without samples."""
         samples = sorted(self._samples_s) or [0.0]
         return {
             "avg": 1000 * sum(samples) / len(samples),
@@ -51,19 +51,19 @@ class Metrics:
         self._gauges: dict[str, Callable[[], float]] = {}
 
     def counter(self, name: str) -> Counter:
-        """The counter of this name, created at first use."""
+        """Return the counter with this name, creating it on first use."""
         return self._counters.setdefault(name, Counter())
 
     def latency(self, name: str) -> Latency:
-        """The latency that is reported as `NAME-avg`, `NAME-p50`, `NAME-p99` and `NAME-max`."""
+        """Return the latency that is reported as `NAME-avg`, `-p50`, `-p99` and `-max`."""
         return self._latencies.setdefault(name, Latency())
 
     def gauge(self, name: str, read: Callable[[], float]) -> None:
-        """Report what `read` returns at the time of a snapshot."""
+        """Register a gauge, whose value is the result of calling `read` for each snapshot."""
         self._gauges[name] = read
 
     def snapshot(self) -> dict[str, float]:
-        """All current values, sorted by name; latencies in ms. Any thread may ask."""
+        """Return all values sorted by name, with latencies in milliseconds. This is thread-safe."""
         values = {name: read() for name, read in self._gauges.copy().items()}
         values.update((name, counter.value) for name, counter in self._counters.copy().items())
         for name, latency in self._latencies.copy().items():

@@ -1,4 +1,4 @@
-"""A tracer that works through the OpenTelemetry API, with its semantic conventions for Kafka."""
+"""A tracer that uses the OpenTelemetry API and follows its semantic conventions for Kafka."""
 
 import asyncio
 import contextlib
@@ -24,7 +24,14 @@ _CLIENT: Final[ContextVar[_Attributes | None]] = ContextVar("minikafka-client", 
 
 
 class OpenTelemetryTracer:
-    """Uses the global propagators, and the global tracer provider unless it is given one."""
+    """A `Tracer` that records OpenTelemetry spans for sent and processed records.
+
+    Pass an instance as a client's `tracer` option. It writes and reads record headers with the
+    globally configured propagators.
+
+    Args:
+        provider: The tracer provider to create spans with. Defaults to the global provider.
+    """
 
     def __init__(self, provider: trace.TracerProvider | None = None) -> None:
         self._tracer = trace.get_tracer("minikafka_client", tracer_provider=provider)
@@ -36,7 +43,15 @@ class OpenTelemetryTracer:
         group: str | None = None,
         server: tuple[str, int] | None = None,
     ) -> "_ClientTracer":
-        """This tracer, with spans that name these. Producers and services ask for their own."""
+        """Return a view of this tracer that adds a client's identity to its spans.
+
+        Producers and services call this method themselves.
+
+        Args:
+            client_id: The value of `messaging.client.id`.
+            group: The value of `messaging.consumer.group.name`.
+            server: The `(host, port)` for `server.address` and `server.port`.
+        """
         host, port = server or (None, None)
         named = {
             "messaging.client.id": client_id,
@@ -47,7 +62,14 @@ class OpenTelemetryTracer:
         return _ClientTracer(self, {name: value for name, value in named.items() if value})
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
-        """The headers of the span of `start_send`, or for any other caller of a `create` span."""
+        """Return the trace headers for a record.
+
+        Within `start_send`, the headers refer to the `send` span. Otherwise this method records a
+        `create` span and returns its headers.
+
+        Args:
+            topic: The topic that the record is sent to.
+        """
         headers: dict[str, str] = {}
         if context.get_value(_IN_SEND):
             propagate.inject(headers)
@@ -69,7 +91,19 @@ class OpenTelemetryTracer:
         is_tombstone: bool = False,
         batch_count: int | None = None,
     ) -> SendSpan:
-        """A `send` span, the creation context of its records. It links to one that it replaces."""
+        """Start a `send` span, which becomes the creation context of the records.
+
+        Args:
+            topic: The topic that the records are sent to.
+            headers: The application's headers. If they contain a trace context, the span links to
+                it.
+            key: The record's key, which becomes an attribute if it is printable text.
+            is_tombstone: Whether the record's value is None.
+            batch_count: The number of records of a `send_many` call, otherwise None.
+
+        Returns:
+            The span, which the producer ends when the outcome is known.
+        """
         attributes = self._attributes("send", topic) | _of_record(key, is_tombstone)
         if batch_count is not None:
             attributes["messaging.batch.message_count"] = batch_count
@@ -79,21 +113,30 @@ class OpenTelemetryTracer:
         )
         token = context.attach(context.set_value(_IN_SEND, True, trace.set_span_in_context(span)))
         try:
-            return _SendSpan(span, self.inject(topic))  # which a subclass may extend
+            # This goes through `inject` because a subclass may extend that method.
+            return _SendSpan(span, self.inject(topic))
         finally:
             context.detach(token)
 
     @contextlib.contextmanager
     def process(self, record: RecordLike[Any], /) -> Iterator[trace.Span]:
-        """A `process` span: a child of the record's creation context, or else of the current span.
+        """Record a `process` span around the handling of a record.
 
-        It links to the creation context, and to the current span if that is not its parent.
+        If the record has a trace context, the span is its child and links to both that context and
+        the current span. Otherwise the span is a child of the current span.
+
+        Args:
+            record: The consumed record.
+
+        Yields:
+            The span, which is the current span within the block.
         """
         attributes = self._attributes("process", record.topic)
         attributes |= _of_record(record.key, record.value is None)
         attributes |= _of_position(record.partition, record.offset)
         ambient = context.get_current()
-        extracted = _extract(record.headers, ambient)  # with its baggage
+        # The extracted context includes the record's baggage.
+        extracted = _extract(record.headers, ambient)
         has_own = trace.get_current_span(extracted) is not trace.get_current_span(ambient)
         token = context.attach(extracted)
         try:
@@ -124,7 +167,10 @@ class OpenTelemetryTracer:
 
 
 class _ClientTracer:
-    """Calls the tracer itself, not a copy: a subclass may count or collect."""
+    """A view of a tracer for one client.
+
+    It calls the original tracer instead of a copy, because a subclass may keep state.
+    """
 
     def __init__(self, tracer: OpenTelemetryTracer, client: _Attributes) -> None:
         self.for_client = tracer.for_client
@@ -168,7 +214,7 @@ class _SendSpan:
 
 
 class _AnyCase(Getter[dict[str, str]]):
-    """Reads the result of `text_headers` for propagators that spell their names otherwise."""
+    """Looks up header names case-insensitively in the result of `text_headers`."""
 
     def get(self, carrier: dict[str, str], key: str) -> list[str] | None:
         value = carrier.get(key.lower())
@@ -195,7 +241,7 @@ def _of_record(key: object, is_tombstone: bool) -> _Attributes:
 
 
 def _key_text(key: object) -> str | None:
-    """None for a key that has no canonical text, such as binary data or an Avro record."""
+    """Return a key as printable text, or None for keys such as binary data or Avro records."""
     if isinstance(key, bytes | bytearray | memoryview):
         key = bytes(key).decode(errors="surrogateescape")
     text = str(key) if isinstance(key, str | int | UUID) else None
@@ -215,7 +261,7 @@ def _record_failure(span: trace.Span, error: BaseException) -> None:
     kind = type(error)
     name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
     span.set_attribute("error.type", error.code.name if isinstance(error, BrokerError) else name)
-    # As `record_exception`, which fails for an exception whose __str__ does.
+    # This replaces `span.record_exception`, which fails if the exception's `__str__` raises.
     details = TracebackException.from_exception(error)
     span.set_status(trace.StatusCode.ERROR, str(details) or name)
     event = {"type": name, "message": str(details), "stacktrace": "".join(details.format())}

@@ -1,4 +1,4 @@
-"""Trace context in record headers, as `traceparent` and `tracestate` of W3C Trace Context."""
+"""Propagates W3C Trace Context in the `traceparent` and `tracestate` headers of records."""
 
 from __future__ import annotations
 
@@ -27,13 +27,23 @@ _WHITESPACE: Final = " \t"
 
 @runtime_checkable
 class Tracer(Protocol):
-    """The hooks that a client's `tracer` option takes."""
+    """The interface of the objects that a client's `tracer` option accepts."""
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
-        """The headers for a record that is being sent; called in the sender's context."""
+        """Return the trace headers to add to a record.
+
+        The producer calls this method in the context of the task that sends the record.
+
+        Args:
+            topic: The topic that the record is sent to.
+        """
 
     def process(self, record: RecordLike[Any], /) -> AbstractContextManager[object]:
-        """A context manager around the handling of a record, which continues its trace."""
+        """Return a context manager that continues a record's trace while it is handled.
+
+        Args:
+            record: The consumed record.
+        """
 
 
 class SendSpan(Protocol):
@@ -41,15 +51,21 @@ class SendSpan(Protocol):
 
     @property
     def headers(self) -> Mapping[str, str]:
-        """What its records carry."""
+        """The trace headers to add to the records."""
 
     def end(self, error: BaseException | None, partition: int = -1, offset: int = -1) -> None:
-        """Called once, with the outcome. -1 stands for unknown."""
+        """End the span. The producer calls this method exactly once.
+
+        Args:
+            error: The reason why sending failed, or None if it succeeded.
+            partition: The partition that the record was written to, or -1 if unknown.
+            offset: The record's offset, or -1 if unknown.
+        """
 
 
 @runtime_checkable
 class SpanTracer(Tracer, Protocol):
-    """A tracer that records spans. A producer calls `start_send` in place of `inject`."""
+    """A tracer that records spans. A producer calls its `start_send` instead of `inject`."""
 
     def for_client(
         self,
@@ -58,7 +74,13 @@ class SpanTracer(Tracer, Protocol):
         group: str | None = None,
         server: tuple[str, int] | None = None,
     ) -> SpanTracer:
-        """The tracer for one client; `server` is its first bootstrap server."""
+        """Return the tracer that one client should use.
+
+        Args:
+            client_id: The client's id.
+            group: The client's consumer group, if any.
+            server: The `(host, port)` of the client's first bootstrap server.
+        """
 
     def start_send(
         self,
@@ -69,27 +91,43 @@ class SpanTracer(Tracer, Protocol):
         is_tombstone: bool = False,
         batch_count: int | None = None,
     ) -> SendSpan:
-        """Called in the sender's context; `batch_count` is the number of records of `send_many`."""
+        """Start and return the span of a send, in the context of the sending task.
+
+        Args:
+            topic: The topic that the records are sent to.
+            headers: The headers that the application passed.
+            key: The record's key before serialization.
+            is_tombstone: Whether the record's value is None.
+            batch_count: The number of records of a `send_many` call, otherwise None.
+        """
 
 
 def records_spans(tracer: object) -> TypeGuard[SpanTracer]:
-    """Goes by the class: a wrapper's `__getattr__` would lead past its own `inject`."""
+    """Return whether the tracer's class implements `SpanTracer`.
+
+    The class is checked instead of the instance, because a wrapper that delegates with
+    `__getattr__` would otherwise have its `inject` bypassed.
+    """
     return issubclass(type(tracer), SpanTracer)
 
 
 def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -> Sequence[Header]:
-    """`headers` with a tracer's, which replace those of a forwarded record."""
+    """Add a tracer's headers to `headers`, replacing the trace headers of a forwarded record."""
     if not injected:
         return headers
     replaced = {name.lower() for name in injected}
     if "traceparent" in replaced:
-        replaced.add("tracestate")  # it describes the traceparent that it came with
+        # A `tracestate` is valid only with the `traceparent` that it came with.
+        replaced.add("tracestate")
     kept = [header for header in headers if header[0].lower() not in replaced]
     return [*kept, *((name, value.encode()) for name, value in injected.items())]
 
 
 def text_headers(headers: Iterable[Header]) -> dict[str, str]:
-    """Values by lowercase name. Of a repeated header the last counts, but lists are joined."""
+    """Return the header values as text, by lowercase name.
+
+    The last value of a repeated header wins, but `tracestate` and `baggage` values are joined.
+    """
     values: dict[str, list[str]] = {}
     for name, value in headers:
         if value:
@@ -101,14 +139,21 @@ def text_headers(headers: Iterable[Header]) -> dict[str, str]:
 
 
 def _valid_state(text: str) -> str:
-    """A valid tracestate as it is; of another, the first members that are valid."""
+    """Return a `tracestate` unchanged if it is valid, or else its first 32 valid members."""
     members = [member for each in text.split(",") if (member := each.strip(_WHITESPACE))]
     valid = [each for each in members if re.fullmatch(_STATE_MEMBER, each)][:_STATE_MAX_MEMBERS]
     return text if valid and valid == members else ",".join(valid)
 
 
 class TraceContext(NamedTuple):
-    """A position in a trace. The ids are 32 and 16 lowercase hex digits."""
+    """A W3C trace context, which identifies one span of a trace.
+
+    Attributes:
+        trace_id: The id of the trace, as 32 lowercase hex digits.
+        span_id: The id of the span, as 16 lowercase hex digits.
+        sampled: Whether the trace is being recorded.
+        state: The vendor data from the `tracestate` header, or an empty string.
+    """
 
     trace_id: str
     span_id: str
@@ -117,12 +162,19 @@ class TraceContext(NamedTuple):
 
     @property
     def random_trace_id(self) -> bool:
-        """The flag of Trace Context Level 2, which has to be passed on."""
+        """Whether the random-trace-id flag (Trace Context Level 2) is set and passed on."""
         return isinstance(self, _RandomTraceContext)
 
     @classmethod
     def from_headers(cls, headers: Iterable[Header]) -> TraceContext | None:
-        """The context in a record's headers; None if it is absent or invalid."""
+        """Read the trace context from a record's headers.
+
+        Args:
+            headers: The `(name, value)` pairs of the headers.
+
+        Returns:
+            The context, or None if `traceparent` is missing or invalid.
+        """
         by_name = text_headers(headers)
         match = re.fullmatch(_TRACEPARENT, by_name.get("traceparent", ""))
         if match is None:
@@ -135,7 +187,7 @@ class TraceContext(NamedTuple):
         return kind(trace_id, span_id, bool(flags & _SAMPLED), state)
 
     def to_headers(self) -> dict[str, str]:
-        """`traceparent`, and `tracestate` if there is one."""
+        """Return the `traceparent` header, and the `tracestate` header if there is a state."""
         flags = self.sampled * _SAMPLED | self.random_trace_id * _RANDOM_TRACE_ID
         headers = {"traceparent": f"00-{self.trace_id}-{self.span_id}-{flags:02x}"}
         if self.state:
@@ -144,7 +196,10 @@ class TraceContext(NamedTuple):
 
 
 class _RandomTraceContext(TraceContext):
-    """The flag is no field, since applications unpack and compare the four."""
+    """A context with the random-trace-id flag.
+
+    The flag is a subclass instead of a field, because applications unpack and compare four fields.
+    """
 
     __slots__ = ()
 
@@ -153,21 +208,32 @@ _CURRENT: Final[ContextVar[TraceContext | None]] = ContextVar("trace_context", d
 
 
 class W3CTracer:
-    """Passes the trace context from consumed to produced records, without recording spans."""
+    """A `Tracer` that passes trace context from consumed to produced records.
+
+    It records no spans and needs no other package. Pass an instance as a client's `tracer` option.
+    """
 
     def __init__(self) -> None:
         self._random, self._pid = random_source(), os.getpid()
 
     @property
     def current(self) -> TraceContext | None:
-        """The context of the running task, for example to put its trace id into log lines."""
+        """The running task's trace context, or None. Use it to add trace ids to log lines."""
         return _CURRENT.get()
 
     @contextmanager
     def trace(self, context: TraceContext | None = None) -> Iterator[TraceContext]:
-        """Make `context` the current one; None starts a new trace."""
+        """Make a trace context current for the duration of a `with` block.
+
+        Args:
+            context: The context to use. By default a new trace is started.
+
+        Yields:
+            The context that is current within the block.
+        """
         if context is None:
-            if self._pid != os.getpid():  # a forked process would repeat its parent's ids
+            # A forked process would otherwise generate the same ids as its parent.
+            if self._pid != os.getpid():
                 self._random, self._pid = random_source(), os.getpid()
             bits = self._random.getrandbits
             context = TraceContext(f"{bits(128) or 1:032x}", f"{bits(64) or 1:016x}")
@@ -178,10 +244,18 @@ class W3CTracer:
             _CURRENT.reset(token)
 
     def inject(self, topic: str, /) -> Mapping[str, str]:
-        """The headers of the current context; none outside of a trace."""
+        """Return the headers of the current trace context, or no headers outside a trace.
+
+        Args:
+            topic: The topic that the record is sent to. This tracer ignores it.
+        """
         context = _CURRENT.get()
         return {} if context is None else context.to_headers()
 
     def process(self, record: RecordLike[Any], /) -> AbstractContextManager[TraceContext]:
-        """Continue the record's trace, or start one if it has none."""
+        """Return a context manager that continues a record's trace, or starts a new trace.
+
+        Args:
+            record: The consumed record.
+        """
         return self.trace(TraceContext.from_headers(record.headers))

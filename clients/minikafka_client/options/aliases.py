@@ -1,7 +1,8 @@
-"""What the options of Java's clients, librdkafka, aiokafka and kafka-python are called here.
+"""Maps the option names of the Java clients, librdkafka, aiokafka and kafka-python to the SDK's.
 
-Names are written with underscores for dots. One that differs in nothing else needs no entry. An
-option is translated only if its meaning carries over; otherwise it is refused with advice.
+Names are written with underscores instead of dots, and a name that differs only in that respect
+needs no entry. An option is translated only if it means the same here. Otherwise it is rejected
+with advice.
 """
 
 from collections.abc import Callable, Mapping
@@ -77,7 +78,7 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
     "ssl_truststore_type": _pem_only,
     "ssl_keystore_type": _pem_only,
 }
-"""Options whose value changes as well: each function returns the options that it stands for."""
+"""The options whose values are converted too. Each function returns the equivalent SDK options."""
 
 _ADVICE: Final = {
     "retries message_send_max_retries": "records are retried until delivery_timeout_ms",
@@ -120,4 +121,4 @@ _ADVICE: Final = {
 REFUSED: Final[Mapping[str, str]] = {
     name: advice for names, advice in _ADVICE.items() for name in names.split()
 }
-"""Options without a counterpart, and what to do instead."""
+"""The options that have no equivalent, with advice on what to do instead."""

@@ -1,4 +1,4 @@
-"""Lets a client's constructor take the option names of other clients."""
+"""Lets the constructors of the clients accept the option names of other Kafka clients."""
 
 from collections.abc import Callable, Mapping
 from functools import wraps
@@ -10,7 +10,7 @@ F = TypeVar("F", bound=Callable[..., None])
 
 
 def native_options(init: Callable[..., None]) -> frozenset[str]:
-    """The names that a consumer's decorated `__init__` takes without translation."""
+    """Return the option names that a consumer's `__init__` accepts without translation."""
     keywords = getattr(init, "__wrapped__", init).__kwdefaults__ or ()
     return frozenset({"bootstrap", *keywords, *CallOptions.__annotations__})
 
@@ -18,10 +18,10 @@ def native_options(init: Callable[..., None]) -> frozenset[str]:
 def accepts_aliases(
     role: Literal["producer", "consumer", "share consumer", "admin"],
 ) -> Callable[[F], F]:
-    """Decorate `__init__(self, bootstrap, *topics, keywords..., **shared options)`.
+    """Return a decorator that makes a client's `__init__` accept other clients' option names.
 
-    Other names, and a mapping of options in place of `bootstrap`, are translated or refused with a
-    ConfigError. Type checkers see the signature unchanged.
+    The decorated constructor also accepts a mapping of options instead of `bootstrap`. An option
+    that cannot be translated raises ConfigError. Type checkers see the original signature.
     """
     shared = ConnectionOptions if role == "producer" else CallOptions
 

@@ -1,4 +1,4 @@
-"""Translates the options of other clients, or says what to write instead."""
+"""Translates the options of other Kafka clients, or explains what to use instead."""
 
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
@@ -12,10 +12,10 @@ from minikafka_client.options.values import parser_of
 def translate_call(
     role: str, native: Collection[str], arguments: tuple[Any, ...], options: Mapping[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """A constructor's (positional, keyword) arguments in this client's terms. Raises ConfigError.
+    """Return a constructor's positional and keyword arguments with the SDK's option names.
 
     If the bootstrap servers are among the options, all positional arguments are topics, as in
-    aiokafka and kafka-python.
+    aiokafka and kafka-python. Raise ConfigError for an unknown or invalid option.
     """
     has_mapping = bool(arguments) and isinstance(arguments[0], Mapping)
     if has_mapping:
@@ -31,7 +31,7 @@ def translate_call(
 
 
 def translate(role: str, native: Collection[str], options: Mapping[str, Any]) -> dict[str, Any]:
-    """`options` under the names in `native`. Raises ConfigError, UnknownOption."""
+    """Return `options` with the names in `native`. Raise ConfigError if that is impossible."""
     translated: dict[str, Any] = {}
     sources: dict[str, str] = {}
     for given, given_value in options.items():
@@ -39,7 +39,7 @@ def translate(role: str, native: Collection[str], options: Mapping[str, Any]) ->
             if name in translated and translated[name] != value:
                 if name != "auto_commit_ms" or None not in (value, translated[name]):
                     raise ConfigError(f"{sources[name]} and {given} both set {name}: keep one")
-                value = None  # enable.auto.commit=false overrides the interval
+                value = None  # `enable.auto.commit=false` overrides the commit interval.
             translated[name], sources[name] = value, given
     return translated
 

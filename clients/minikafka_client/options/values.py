@@ -1,4 +1,4 @@
-"""Converts option values from the spelling of other clients; each function raises ValueError."""
+"""Parses option values as other Kafka clients write them. Invalid values raise ValueError."""
 
 import re
 from collections.abc import Callable
@@ -18,7 +18,7 @@ _JAAS_OPTION: Final = r"""(\w+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'
 
 
 def number(value: Any) -> Any:
-    """A number, which properties files give as text."""
+    """Parse a number that a properties file gives as text. Return other values unchanged."""
     if not isinstance(value, str):
         return value
     try:
@@ -28,7 +28,7 @@ def number(value: Any) -> Any:
 
 
 def boolean(value: Any) -> bool:
-    """True or false, also as text."""
+    """Parse a boolean, which may also be given as `true`, `false`, `1` or `0`."""
     text = str(value).lower()
     if text not in ("true", "false", "1", "0"):
         raise ValueError(f"{value!r} is neither true nor false")
@@ -36,7 +36,7 @@ def boolean(value: Any) -> bool:
 
 
 def offset_reset(value: Any) -> str:
-    """`auto.offset.reset`, with librdkafka's synonyms."""
+    """Convert `auto.offset.reset`, including librdkafka's synonyms, to a `start` value."""
     start = _OFFSET_RESETS.get(str(value).lower())
     if start is None:
         raise ValueError("use start='earliest' or 'latest', and on_out_of_range='error' to fail")
@@ -44,7 +44,11 @@ def offset_reset(value: Any) -> str:
 
 
 def assignors(value: Any) -> list[str]:
-    """librdkafka's names, Java's class names, or the classes of aiokafka and kafka-python."""
+    """Convert `partition.assignment.strategy` to a list of the SDK's assignor names.
+
+    The value may contain librdkafka's names, Java class names, or aiokafka and kafka-python
+    classes.
+    """
     found = []
     for each in value.split(",") if isinstance(value, str) else value:
         name = str(getattr(each, "name", each)).strip()
@@ -56,7 +60,10 @@ def assignors(value: Any) -> list[str]:
 
 
 def jaas_credentials(value: Any) -> dict[str, str]:
-    """The user and password in a `sasl.jaas.config`, as options. The error never quotes it."""
+    """Extract the user name and the password from `sasl.jaas.config`, as SDK options.
+
+    The error message never quotes the value, because it contains a password.
+    """
     fields = {
         name: re.sub(r"\\(.)", r"\1", "".join(spellings))
         for name, *spellings in re.findall(_JAAS_OPTION, str(value))
@@ -67,7 +74,7 @@ def jaas_credentials(value: Any) -> dict[str, str]:
 
 
 def parser_of(option: str) -> Callable[[str], Any]:
-    """What turns text into a value of one of this client's options."""
+    """Return the function that parses a string value of the given SDK option."""
     if option.endswith(("_ms", "_bytes")) or option in ("max_in_flight", "max_records"):
         return number
     if option.startswith(("enable_", "check_", "allow_", "ssl_check_", "socket_keepalive_")):

@@ -1,12 +1,12 @@
-"""The producer.
+"""The producer and its parts.
 
     Producer.send ──> RecordAccumulator ──> PartitionQueue ──> Sender ──> broker
           │                  ^                     ^                        │
           └─> PendingRecords ┘                     └─ retry ─ ResponseHandler
 
-A record that `send` accepts has been checked and can be encoded. From then on it belongs to
-`IncompleteBatches`, the only place where records complete, so each is either acknowledged or
-reported as failed. Producer ids come from `Idempotence` or from the `TransactionManager`.
+`send` validates a record before accepting it. From then on, `IncompleteBatches` tracks the record.
+Only that class completes records, so every record is either acknowledged or reported as failed. The
+producer id comes from `Idempotence` or from the `TransactionManager`.
 """
 
 from minikafka_client.producer.delivery import Delivery

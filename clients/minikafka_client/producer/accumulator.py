@@ -1,7 +1,7 @@
 """Assigns records to partitions and collects them in batches.
 
-The records of one iteration of the event loop (a "turn") share a timestamp and are sent at its end,
-so batches form without any linger time.
+The records that are sent in one event loop iteration share a timestamp and are transmitted at the
+end of that iteration. Batches therefore form even without a linger time.
 """
 
 from __future__ import annotations
@@ -31,18 +31,19 @@ from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES
 from minikafka_client.producer.sender import Sender
 
 _METADATA_MAX_IDLE_S: Final = 300
-"""A topic's metadata is no longer refreshed after this long without records."""
+"""The producer stops refreshing a topic's metadata after this long without records."""
 _REQUEST_MAX_BYTES: Final = 100 << 20
-"""A broker drops the connection for more, which would hold up all other records."""
+"""A broker closes the connection on a larger request, which would delay all other records."""
 _LONG_TURN_BYTES: Final = 16 * 1024
 _LONG_TURN_MS: Final = 2
 
 
 class TopicQueues:
-    """The queues of a topic by partition. They outlive its metadata, for their sequence numbers.
+    """The queues of one topic, by partition number.
 
-    `partition_count` is 0 while the metadata must be fetched; `sticky` is the partition for records
-    without a key.
+    The queues are kept when the metadata expires, because they hold the sequence numbers.
+    `partition_count` is 0 while the metadata must be fetched. `sticky` is the current partition for
+    records without a key.
     """
 
     def __init__(self, name: str) -> None:
@@ -52,11 +53,13 @@ class TopicQueues:
         self.sticky = -1
         self.last_used = 0.0
         self.listed_until = 0.0
-        """Until this loop time, the application is held to the partitions that it was told."""
+        """Until this loop time, `send` immediately rejects a partition that `Producer.partitions`
+        did not list.
+        """
 
 
 class RecordAccumulator:
-    """Owns the partition queues and the current turn."""
+    """Holds the partition queues and appends records to their batches."""
 
     def __init__(
         self,
@@ -67,7 +70,7 @@ class RecordAccumulator:
     ) -> None:
         self.topics: dict[str, TopicQueues] = {}
         self.turn_ms: int | None = None
-        """The timestamp of this turn, once a record has joined it."""
+        """The timestamp of the current event loop iteration, or None before its first record."""
         self._partitioner = config.partitioner
         self._key_hashes = KeyHashes()
         self._cluster = cluster
@@ -78,10 +81,10 @@ class RecordAccumulator:
         self._clock = WallClock()
         self._bytes_before_turn = 0
 
-    # --- turns
+    # --- event loop iterations
 
     def join_turn(self) -> int:
-        """Have the sender run at the end of this turn; returns the turn's timestamp."""
+        """Schedule the sender for the end of this loop iteration, and return its timestamp."""
         if self.turn_ms is None:
             check_loop(self._loop)
             self.turn_ms = self._clock.now_ms()
@@ -95,7 +98,7 @@ class RecordAccumulator:
 
     @property
     def turn_is_long(self) -> bool:
-        """Whether the application should let the loop run before it sends more."""
+        """Whether the application should yield to the event loop before it sends more."""
         return self.turn_ms is not None and (
             self._incomplete.size_bytes - self._bytes_before_turn >= _LONG_TURN_BYTES
             or self._clock.now_ms() - self.turn_ms >= _LONG_TURN_MS
@@ -112,9 +115,11 @@ class RecordAccumulator:
         payload: bytes,
         deadline: float | None = None,
     ) -> Delivery:
-        """Add a checked record; `payload` has its key, value and headers.
+        """Append a validated record to a batch. `payload` is its encoded key, value and headers.
 
-        Raises ConfigError, and BufferFull unless it was accepted earlier and has its `deadline`.
+        A record that was accepted earlier passes its original `deadline`. For a new record, raise
+        BufferFull if the buffer is full. Raise ConfigError if the record is far too large or the
+        partitioner fails.
         """
         chosen = partition
         if chosen is None:
@@ -155,7 +160,7 @@ class RecordAccumulator:
         payload: bytes,
         deadline: float,
     ) -> Delivery:
-        """Add a record that `send` accepted earlier, or fail it alone."""
+        """Append a record that `send` accepted earlier. On a ConfigError, fail only that record."""
         self.join_turn()
         try:
             if partition is not None and partition >= topic.partition_count:
@@ -165,7 +170,7 @@ class RecordAccumulator:
             return self._incomplete.reject(topic.name, partition, error)
 
     def close_batches(self, name: str) -> None:
-        """Have the topic's next records begin new batches, with a whole delivery timeout."""
+        """Close a topic's open batches, so that its next records get a full delivery timeout."""
         if (topic := self.topics.get(name)) is not None:
             for queue in topic.queues.values():
                 queue.close_last()
@@ -197,7 +202,7 @@ class RecordAccumulator:
     # --- metadata
 
     def topics_in_use(self) -> list[str]:
-        """The topics whose metadata is to be kept fresh; the others fetch it at their next use."""
+        """Return the recently used topics, and mark the metadata of idle topics as expired."""
         idle_since = self._loop.time() - _METADATA_MAX_IDLE_S
         for topic in self.topics.values():
             if topic.last_used < idle_since:
@@ -205,7 +210,7 @@ class RecordAccumulator:
         return [name for name, topic in self.topics.items() if topic.partition_count]
 
     def update(self, info: TopicInfo) -> None:
-        """Follow fresh metadata, and move the records that wait for a partition in vain."""
+        """Apply a topic's new metadata, and reroute records whose partition is unavailable."""
         if info.error_code or not info.partitions:
             return
         topic = self.topics.setdefault(info.name, TopicQueues(info.name))
@@ -219,7 +224,8 @@ class RecordAccumulator:
             if queue.partition in info.partitions:
                 queue.topic_id = info.topic_id
             if queue.topic_id != info.topic_id and not queue.in_flight:
-                # The topic was recreated with fewer partitions; what was written is gone with it.
+                # The topic was recreated with fewer partitions, so a resent record cannot be a
+                # duplicate.
                 self._reroute(topic, [*queue.retries, *queue.unsent])
             elif available and queue.partition not in available and not self._partitioner:
                 movable = [each for each in queue.unsent if not (each.pinned or each.has_keys)]
@@ -237,6 +243,7 @@ class RecordAccumulator:
                         topic, None, time_ms, key_and_value(payload)[0], payload, batch.deadline
                     )
                     for time_ms, payload in zip(batch.timestamps, batch.payloads, strict=True)
-                    if not batch.done  # a rejected record fails the rest of its transaction
+                    # A rejected record fails the rest of its transaction, including this batch.
+                    if not batch.done
                 ]
                 self._incomplete.forward(batch, moved)

@@ -1,6 +1,7 @@
-"""The records of one partition that travel as one record batch.
+"""The records of one partition that are sent together as one record batch.
 
-A record is kept as its timestamp and its payload: key, value and headers, encoded by `send`.
+Each record is stored as a timestamp and a payload. The payload is the key, value and headers, which
+`send` has already encoded.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES, RecordMetada
 
 
 class ProducerIdAndEpoch(NamedTuple):
-    """Both are -1 without idempotence."""
+    """A producer id and its epoch. Both are -1 for a producer without idempotence."""
 
     producer_id: int = NO_PRODUCER_ID
     epoch: int = NO_PRODUCER_EPOCH
 
 
 class ProducerBatch(ProduceResult):
-    """Takes records while `size_bytes` stays within `limit_bytes`, which is 0 once it is closed.
+    """A batch that accepts records until `size_bytes` would exceed `limit_bytes`.
 
-    `order` sorts the batches of a partition; the parts of a split batch extend their parent's.
-    `created` is a loop time.
+    A closed batch has a `limit_bytes` of 0. `order` is the sort key among the batches of a
+    partition, and the parts of a split batch extend their parent's key. `created` is a loop time.
     """
 
     __slots__ = (
@@ -61,16 +62,15 @@ class ProducerBatch(ProduceResult):
 
     @property
     def record_count(self) -> int:
-        """The number of records, also after completion."""
+        """The number of records, which remains available after the batch is complete."""
         return len(self.timestamps)
 
     @property
     def has_keys(self) -> bool:
-        """Whether any record has a key, until the batch is complete."""
+        """Whether any record has a key. This is always False once the batch is complete."""
         return any(key_and_value(payload)[0] is not None for payload in self.payloads)
 
     def append(self, timestamp_ms: int, payload: bytes) -> Delivery:
-        """Add a record."""
         delivery = Delivery()
         delivery.batch = self
         delivery.index = len(self.payloads)
@@ -80,12 +80,12 @@ class ProducerBatch(ProduceResult):
         return delivery
 
     def encode(self, attributes: int, producer: ProducerIdAndEpoch) -> bytes:
-        """The whole record batch, with the sequence number that it has now."""
+        """Encode the whole record batch with its current sequence number."""
         numbers = (*producer, self.sequence)
         return build_batch_of_payloads(self.timestamps, self.payloads, attributes, numbers)
 
     def split(self, cuts: Iterable[int]) -> Iterator[tuple[int, ProducerBatch]]:
-        """(first index, closed batch) for each of the ranges between these ascending indexes."""
+        """Split the batch at the ascending indexes `cuts`, and yield (first index, closed part)."""
         for start, stop in pairwise((0, *cuts, self.record_count)):
             part = ProducerBatch(self.topic, self.partition, self.created, self.deadline)
             part.order = (*self.order, start)
@@ -95,18 +95,18 @@ class ProducerBatch(ProduceResult):
             yield start, part
 
     def metadata(self, index: int) -> RecordMetadata:
-        """Where a record was written; with LogAppendTime the timestamp is the broker's."""
+        """Return a record's offset and timestamp. With LogAppendTime, the broker sets the time."""
         offset = self.base_offset + index if self.base_offset >= 0 else -1
         timestamp_ms = self.timestamps[index] if self.append_time_ms < 0 else self.append_time_ms
         return RecordMetadata(self.topic, self.partition, offset, timestamp_ms)
 
     def expedite(self) -> None:
-        """Ask the sender not to wait for the end of this iteration of the loop."""
+        """Send the batch without waiting for the end of the event loop iteration, if possible."""
         if self.limit_bytes and self.send_now is not None:
             self.send_now(self)
 
     def finish(self, failure: ClientError | None) -> None:
-        """Also release the records, since handles may keep the batch alive."""
+        """Complete the batch and free its records, because a `Delivery` may keep it alive."""
         self.limit_bytes = 0
         self.payloads, self.encoded = [], b""
         ProduceResult.finish(self, failure)

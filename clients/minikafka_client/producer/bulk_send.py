@@ -1,4 +1,4 @@
-"""`Producer.send_many`: waits for room between records, and tells where runs of them went."""
+"""Implements `Producer.send_many`, which waits for buffer space and reports the offsets."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ from minikafka_client.producer.record import (
 )
 
 _CHUNK_RECORDS: Final = 4096
-"""The loop runs at least once for this many records."""
+"""The call yields to the event loop after this many records."""
 
 
 @dataclass(slots=True)
 class _Span:
-    """Consecutive records of one call; the batch may have other callers' records, too."""
+    """A run of consecutive records in a batch, which may also hold records of other callers."""
 
     batch: ProduceResult
     start: int
     record_count: int
 
     def sent_batches(self) -> Iterator[SentBatch]:
-        """Where the completed records were written. Raises the first failure."""
+        """Yield the positions of these completed records, or raise the first failure."""
         if self.batch.failure is not None:
             raise self.batch.failure.with_traceback(None)
         if not self.batch.forwarded:
@@ -52,7 +52,7 @@ class _Span:
 
 
 class BulkSend:
-    """The state of one call."""
+    """The state of one `send_many` call."""
 
     def __init__(
         self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
@@ -65,7 +65,7 @@ class BulkSend:
         self._spans: deque[_Span] = deque()
         self._sent: list[SentBatch] = []
         self._last_spans: dict[int, _Span] = {}
-        """By partition."""
+        """The most recent run of records in each partition."""
 
     async def run(
         self, keys: Sequence[Any] | None, values: Sequence[Any], deadline: float
@@ -84,7 +84,8 @@ class BulkSend:
         except DeliveryTimeout:
             raise
         except TimeoutError as error:
-            # The batches expire a moment after the call: a retry that joined them would, too.
+            # The batches expire just after this call, and so would a retry that was appended to
+            # them.
             self._pipeline.accumulator.close_batches(self._topic)
             count = sum(each.record_count for each in self._sent)
             text = f"{self._topic}: {count} of {len(values)} records acknowledged in time"
@@ -94,7 +95,7 @@ class BulkSend:
         return self._sent
 
     def _snapshot(self, column: Sequence[Any], field: str) -> list[Any]:
-        """A copy, checked before anything is sent unless a serializer comes first."""
+        """Copy the keys or the values, and validate them first if there is no serializer."""
         if self._pipeline.serializer is None:
             return [check_bytes(each, field) for each in column]
         return list(column)
@@ -116,7 +117,7 @@ class BulkSend:
                 self._append(topic, key, value)
 
     async def _ready_topic(self, deadline: float) -> TopicQueues:
-        """Checks all that may have changed while the call waited. Raises ClientError."""
+        """Wait for the topic's metadata, and recheck the conditions that a wait may change."""
         partition = self._partition or 0
         topic = await self._pipeline.pending.ready_topic(self._topic, partition, deadline)
         if partition >= topic.partition_count:
@@ -138,7 +139,7 @@ class BulkSend:
         span.record_count += 1
 
     def _collect_completed(self) -> None:
-        """Notices a failure early, before all the rest is sent."""
+        """Collect the finished batches, so that a failure is raised before the rest is sent."""
         spans = self._spans
         while spans and spans[0].batch.done and not spans[0].batch.forwarded:
             self._sent += spans.popleft().sent_batches()

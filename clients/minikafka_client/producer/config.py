@@ -1,4 +1,4 @@
-"""The options that only a producer has, and the rules between them."""
+"""The producer's own options and their validation."""
 
 from __future__ import annotations
 
@@ -18,14 +18,16 @@ ACKS_ALL: Final = -1
 _BATCH_BYTES: Final = 64 * 1024
 _BACKLOG_BATCH_BYTES: Final = 512 * 1024
 _REQUEST_OVERHEAD_BYTES: Final = 512
-"""Room for the names in a request of one batch. The sender splits a batch that needs more."""
+"""The space reserved for the header and the names in a request with one batch. The sender splits a
+batch whose request is still too large.
+"""
 _DEDUPLICATED_BATCHES: Final = 5
-"""A broker recognizes a retry of only this many of a producer's latest batches."""
+"""A broker detects duplicates only among this many of a producer's latest batches."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ProducerConfig:
-    """The arguments of `Producer` with the same names. Raises ConfigError."""
+    """The validated options that `Producer` documents. An invalid value raises ConfigError."""
 
     acks: int
     enable_idempotence: bool | None
@@ -62,24 +64,23 @@ class ProducerConfig:
 
     @property
     def idempotent(self) -> bool:
-        """On by default wherever it is possible (KIP-679)."""
+        """Whether idempotence is on. By default it is on whenever `acks` is "all" (KIP-679)."""
         return self.acks == ACKS_ALL if self.enable_idempotence is None else self.enable_idempotence
 
     @cached_property
     def codec(self) -> Codec:
-        """The codec that `compression` names."""
         return CODEC_NAMES[self.compression or "none"]
 
     @cached_property
     def linger_s(self) -> float:
-        """Capped, so that a batch cannot expire before it was ever sent."""
+        """The linger time in seconds, capped so that a batch cannot expire before it is sent."""
         return min(self.linger_ms, self.delivery_timeout_ms / 2) / 1000
 
     def batch_limit_bytes(self, batches_ahead: int) -> int:
-        """The size limit of a new batch behind this many incomplete ones of its partition.
+        """Return the size limit of a new batch that has `batches_ahead` incomplete predecessors.
 
-        Small batches spread a burst over the partitions. Under a backlog the cost of each request
-        matters more. Measured: bench/sdk/produce.py.
+        Small batches spread a burst over the partitions. With a backlog, the cost per request
+        matters more, so the batches grow. See bench/sdk/produce.py.
         """
         limit = self.batch_bytes
         if limit is None:

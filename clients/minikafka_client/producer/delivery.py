@@ -1,7 +1,7 @@
 """The handle that `Producer.send` returns, and the result that the records of a batch share.
 
-`send` runs once per record, so a handle is only (result, index), and a future exists only for a
-caller that awaits it. Measured: bench/sdk/produce.py.
+`send` runs once per record, so a handle holds only a result and an index. A future is created only
+when a caller awaits the handle. See bench/sdk/produce.py.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from minikafka_client.producer.record import RecordMetadata
 
 
 class ProduceResult:
-    """Accepted records that complete together: acknowledged, failed or forwarded.
+    """The shared outcome of records that are acknowledged, failed or forwarded together.
 
-    Records are forwarded when they move into other batches: their topic has become known, their
-    batch was split, or their partition is gone. `forwarded` then has the new handle of each.
-    `partition` is -1 while unknown; `deadline` is the loop time at which the records expire.
+    Records are forwarded when they move into other batches, because their topic's metadata has
+    arrived, their batch was split, or their partition is unavailable. `forwarded` then holds each
+    record's new handle. `partition` is -1 while it is unknown, and `deadline` is the loop time at
+    which the records expire.
     """
 
     __slots__ = (
@@ -42,41 +43,41 @@ class ProduceResult:
         self.done = False
         self.failure: ClientError | None = None
         self.last_error: ClientError | None = None
-        """The latest retriable error, which explains a timeout."""
+        """The latest retriable error, which is included in a timeout message."""
         self.forwarded: Sequence[Delivery] = ()
         self._waiters: list[asyncio.Future[None]] = []
 
     @property
     def location(self) -> str:
-        """Topic and partition, for messages."""
+        """The topic and, if it is known, the partition, formatted for messages."""
         return self.topic if self.partition < 0 else f"{self.topic}-{self.partition}"
 
     @property
     def record_count(self) -> int:
-        """The number of records; a result that is not a batch stands for one rejected record."""
+        """The number of records. A plain `ProduceResult` represents one rejected record."""
         return 1
 
     def delivery(self, index: int) -> Delivery:
-        """A handle for one of the records."""
+        """Create a handle for the record at `index`."""
         delivery = Delivery()
         delivery.batch, delivery.index = self, index
         return delivery
 
     def metadata(self, index: int) -> RecordMetadata:
-        """Where one of the records was written."""
+        """Return the partition, offset and timestamp of the record at `index`."""
         raise AssertionError("only a ProducerBatch can be acknowledged")
 
     def expedite(self) -> None:
-        """Called when a caller begins to wait for one of the records."""
+        """React to a caller that starts waiting for a record. By default, do nothing."""
 
     def wait(self, loop: asyncio.AbstractEventLoop | None = None) -> asyncio.Future[None]:
-        """A future for one caller; cancelling it does not affect the others."""
+        """Return a new future for one caller. Cancelling it does not affect other callers."""
         waiter: asyncio.Future[None] = (loop or asyncio.get_running_loop()).create_future()
         self._waiters.append(waiter)
         return waiter
 
     def finish(self, failure: ClientError | None) -> None:
-        """Wake all callers. Only `IncompleteBatches` calls this."""
+        """Store the outcome and wake all waiting callers. Only `IncompleteBatches` calls this."""
         self.done = True
         self.failure = failure
         for waiter in self._waiters:
@@ -86,10 +87,10 @@ class ProduceResult:
 
 
 async def all_completed(results: Iterable[ProduceResult]) -> None:
-    """Wait until all these records are acknowledged or have failed, wherever they are forwarded."""
+    """Wait until all these records are acknowledged or have failed, following forwards."""
     remaining = list(results)
     while remaining:
-        # Waiting for the newest first takes the fewest wake-ups.
+        # Waiting for the newest result first needs the fewest wake-ups.
         result = remaining.pop()
         if not result.done:
             await result.wait()
@@ -98,10 +99,11 @@ async def all_completed(results: Iterable[ProduceResult]) -> None:
 
 
 class Delivery:
-    """What `Producer.send` returns. Awaiting it gives the record's metadata, and is optional.
+    """The handle that `Producer.send` returns. Await it to get the record's `RecordMetadata`.
 
-    Awaiting raises a ClientError if the record was not acknowledged. A handle may be awaited by
-    several tasks and more than once; cancelling the wait does not withdraw the record.
+    Awaiting is optional. It raises a ClientError, such as DeliveryTimeout or BrokerError, if the
+    record was not acknowledged. A handle may be awaited more than once and by several tasks.
+    Cancelling the wait does not stop the record from being sent.
     """
 
     # There is no __init__, because calling one would cost as much as the rest of `send`.
@@ -126,7 +128,7 @@ class Delivery:
 
     @property
     def failure(self) -> ClientError | None:
-        """Why it failed, if it has."""
+        """The reason why the record failed, or None if it is pending or was acknowledged."""
         return self._current().failure
 
     def _current(self) -> ProduceResult:

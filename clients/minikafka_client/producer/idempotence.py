@@ -1,4 +1,4 @@
-"""The producer id and epoch under which a partition's batches are written (KIP-98, KIP-360)."""
+"""Manages the producer id and epoch with which batches are written (KIP-98, KIP-360)."""
 
 from __future__ import annotations
 
@@ -17,29 +17,29 @@ from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partition_queue import PartitionQueue
 
 PRODUCE_AT_MOST: Final = 12
-"""Later versions name topics by id."""
+"""The last version of Produce that identifies topics by name instead of by id."""
 _MAX_EPOCH: Final = 32_767
 
 
 class Admission(Protocol):
-    """What the sender consults before each batch: `Idempotence` or the `TransactionManager`."""
+    """Decides whether a batch may be sent. `Idempotence` and `TransactionManager` implement it."""
 
     @property
     def produce_at_most(self) -> int:
         """The highest version of Produce to use."""
 
     async def start(self, deadline: float) -> None:
-        """Obtain a producer id. Raises ClientError."""
+        """Obtain a producer id. Raise ClientError on failure."""
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Whether the queue's next batch may be sent now; if so, `queue.producer` is current.
+        """Return whether the queue's next batch may be sent now, and update `queue.producer`.
 
-        If a request of its own must succeed first, `wake` is called afterwards.
+        If another request must succeed first, return False and call `wake` after that request.
         """
 
 
 class Idempotence:
-    """Owns the id of a producer without transactions, which bumps its epoch by itself."""
+    """Holds the producer id of a non-transactional producer, and bumps its epoch locally."""
 
     produce_at_most = PRODUCE_AT_MOST
 
@@ -51,7 +51,7 @@ class Idempotence:
         self._renewal: asyncio.Task[None] | None = None
 
     async def start(self, deadline: float) -> None:
-        """Obtain a producer id from any broker. Raises ClientError."""
+        """Obtain a producer id from any broker if idempotence is on. May raise ClientError."""
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
 
         async def attempt() -> None:
@@ -64,7 +64,10 @@ class Idempotence:
             await self._cluster.retry(attempt, deadline)
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """See `Admission`. Brokers keep epochs per partition, so other queues keep theirs."""
+        """Return whether the queue's next batch may be sent, and bump the epoch if it needs one.
+
+        Brokers track epochs per partition, so the other queues keep their current epoch.
+        """
         if not self._enabled:
             queue.has_gap = False
             return True

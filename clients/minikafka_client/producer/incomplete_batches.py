@@ -1,7 +1,7 @@
-"""All records that a producer has accepted and not completed: their memory, deadlines and end.
+"""Tracks the memory, the deadlines and the completion of all records that a producer accepts.
 
-Every record ends in `complete`, whatever the cause. That is why no failure can go unreported and no
-buffer space can leak.
+Every record passes through `complete` exactly once, whatever its outcome. As a result, no failure
+goes unreported and no buffer space leaks.
 """
 
 from __future__ import annotations
@@ -21,17 +21,19 @@ from minikafka_client.producer.delivery import Delivery, ProduceResult, all_comp
 logger = logging.getLogger(__name__)
 
 FailureHook: TypeAlias = Callable[[str, int, int, ClientError], object]
-"""Called with (topic, partition or -1, record count, error); it may be a coroutine function."""
+"""The type of `on_failure`: a plain or async function that takes the topic, the partition (-1 if
+unknown), the number of failed records and the error.
+"""
 
 _EXPIRY_INTERVAL_S: Final = 0.02
-"""The least time between two scans for expired batches."""
+"""The minimum time between two scans for expired batches."""
 
 
 class FailureReporter:
-    """Passes failed records to the application's `on_failure`, or else to the log.
+    """Reports failed records to the application's `on_failure` hook, or logs them.
 
-    Each call of the hook is a task, so a hook may send, close or raise without disturbing the code
-    that noticed the failure.
+    Each call of the hook runs in a separate task, so the hook may send, close or raise without
+    disturbing the code that detected the failure.
     """
 
     def __init__(self, hook: FailureHook | None) -> None:
@@ -40,7 +42,7 @@ class FailureReporter:
         self._calls: dict[asyncio.Task[None], None] = {}
 
     def report(self, result: ProduceResult, failure: ClientError) -> None:
-        """Start the hook; it runs before any task that is woken after this."""
+        """Schedule the hook, which starts before any task that is woken after this call."""
         if self._hook is not None:
             call = self._scope.spawn(_call_hook(self._hook, result, failure), "on_failure")
             self._calls[call] = None
@@ -55,7 +57,7 @@ class FailureReporter:
             await yield_to_loop()
 
     async def close(self, timeout_s: float) -> None:
-        """Give the hooks that still run this long, then cancel them."""
+        """Wait up to `timeout_s` for running hooks, and then cancel them."""
         try:
             await self.all_started()
             if calls := [call for call in self._calls if call is not asyncio.current_task()]:
@@ -73,12 +75,12 @@ def _log_hook_failure(name: str, failure: BaseException) -> None:
 
 
 class IncompleteBatches:
-    """Owns the incomplete results. Whoever adds records to one adds to `size_bytes` as well."""
+    """The set of incomplete results. A caller that adds records must also add to `size_bytes`."""
 
     def __init__(self, cluster: Cluster, buffer_bytes: int, reporter: FailureReporter) -> None:
         self.size_bytes = 0
         self.failure_listener: Callable[[ClientError], None] | None = None
-        """How a transaction learns that it cannot commit."""
+        """Called for each failure, so that an open transaction learns that it cannot commit."""
         self._cluster = cluster
         self._buffer_bytes = buffer_bytes
         self._reporter = reporter
@@ -91,7 +93,7 @@ class IncompleteBatches:
         cluster.metrics.gauge("buffer-used-bytes", lambda: self.size_bytes)
 
     def add(self, result: ProduceResult) -> None:
-        """Track a new result, or note that its deadline is earlier now."""
+        """Track a new result, or reschedule the expiry of a result whose deadline moved earlier."""
         self._results[result] = None
         if self._expiry is None or result.deadline < self._expiry_due:
             self._schedule_expiry(result.deadline)
@@ -99,7 +101,7 @@ class IncompleteBatches:
     # --- completion
 
     def complete(self, result: ProduceResult, failure: ClientError | None = None) -> None:
-        """End a result; only the first call for it counts."""
+        """Complete a result, free its buffer space and report a failure. Later calls do nothing."""
         if result.done:
             return
         del self._results[result]
@@ -116,7 +118,7 @@ class IncompleteBatches:
             self.failure_listener(failure)
 
     def forward(self, result: ProduceResult, deliveries: Sequence[Delivery]) -> None:
-        """End a result whose records have moved, each to the given handle."""
+        """Complete a result whose records have moved to the given handles."""
         if not result.done:
             result.forwarded = deliveries
             self.complete(result)
@@ -129,7 +131,7 @@ class IncompleteBatches:
         return result.delivery(0)
 
     def fail_all(self, failure: ClientError) -> None:
-        """Fail everything, including what is in flight."""
+        """Fail all incomplete records, including those in flight."""
         for result in list(self._results):
             self.complete(result, failure)
         if self._expiry is not None:
@@ -142,7 +144,7 @@ class IncompleteBatches:
         await self._reporter.all_started()
 
     def describe(self) -> str:
-        """What is incomplete and, as far as known, why."""
+        """Return a message with the number of incomplete records and the known reasons."""
         return self._describe(list(self._results))
 
     def _describe(self, results: Sequence[ProduceResult]) -> str:
@@ -159,7 +161,7 @@ class IncompleteBatches:
         return self.size_bytes <= self._buffer_bytes // 2
 
     def check_not_full(self) -> None:
-        """Raises BufferFull."""
+        """Raise BufferFull if the incomplete records use all of `buffer_bytes`."""
         if self.size_bytes >= self._buffer_bytes:
             raise BufferFull(
                 f"{self.size_bytes} bytes wait to be acknowledged (buffer_bytes is "
@@ -167,7 +169,7 @@ class IncompleteBatches:
             )
 
     async def wait_for_room(self) -> None:
-        """Wait until `has_room`."""
+        """Wait until at least half of the buffer is free."""
         while not self.has_room:
             self._room.clear()
             await self._room.wait()
@@ -182,7 +184,7 @@ class IncompleteBatches:
 
     def _expire(self) -> None:
         self._expiry = None
-        now = max(self._loop.time(), self._expiry_due)  # a timer may fire a millisecond early
+        now = max(self._loop.time(), self._expiry_due)  # A timer may fire a millisecond early.
         for result in [each for each in self._results if each.deadline <= now]:
             self.complete(result, DeliveryTimeout(f"{result.location}: {self._describe([result])}"))
         if self._results:

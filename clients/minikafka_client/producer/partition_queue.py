@@ -1,16 +1,16 @@
-"""The batches of one partition, in order, and their sequence numbers (KIP-98).
+"""Keeps the batches of one partition in order and assigns their sequence numbers (KIP-98).
 
     unsent ──request──> in_flight ──response──> complete
                          ^     │ retriable error
                          └─ retries
 
-A batch keeps its sequence number from its first request on. After an error, batches are sent one at
-a time until the retries are through.
+A batch gets its sequence number when it is first sent, and keeps it. After an error, batches are
+sent one at a time until all retries have succeeded.
 
-A numbered batch that fails leaves a gap, and the numbers must restart at 0 in a new epoch
-(KIP-360). The batches behind it may have been written, so they are first retried as they were:
-in a new epoch the broker would not recognize a duplicate. They are renumbered only once the broker
-has rejected their numbers.
+A numbered batch that fails leaves a gap, so the numbers must restart at 0 in a new epoch (KIP-360).
+The batches after the gap may already have been written, and in a new epoch the broker would not
+detect a duplicate. They are therefore retried with their old numbers first, and renumbered only
+after the broker has rejected those numbers.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
 
 
 class PartitionQueue:
-    """Decides which batch is next; the `Sender` decides when.
+    """Decides which batch of a partition is sent next. The `Sender` decides when.
 
-    A batch may complete at any time, for example by expiring. The queue drops it when it next comes
-    across it.
+    A batch may complete at any time, for example by expiring. The queue discards a completed batch
+    the next time it reaches that batch.
     """
 
     def __init__(self, topic: str, topic_id: UUID, partition: int) -> None:
@@ -38,12 +38,12 @@ class PartitionQueue:
         self.topic_id = topic_id
         self.partition = partition
         self.max_batch_bytes = sys.maxsize
-        """Lowered when the broker refuses a batch as too large."""
+        """The size limit of new batches. It is lowered when a batch is rejected as too large."""
         self.unsent: deque[ProducerBatch] = deque()
         self.in_flight: list[ProducerBatch] = []
         self.retries: list[ProducerBatch] = []
         self.leader = -1
-        """The broker that has the batches in flight."""
+        """The broker to which the batches in flight were sent."""
         self.last_base_offset = -1
         self.backoff: Backoff | None = None
         self.not_before = 0.0
@@ -51,13 +51,13 @@ class PartitionQueue:
         self.producer = ProducerIdAndEpoch()
         self.has_gap = False
         self.sequence_rejected = False
-        """Whether the broker has refused the number of the oldest incomplete batch."""
+        """Whether the broker has rejected the sequence number of the oldest incomplete batch."""
         self._pipelining = False
         self._next_sequence = 0
         self._batch_count = 0
 
     def add(self, batch: ProducerBatch, limit_bytes: int) -> None:
-        """Queue an empty batch, which takes the partition's records from now on."""
+        """Queue an empty batch, which receives the partition's new records."""
         self.close_last()
         self._batch_count += 1
         batch.order = (self._batch_count,)
@@ -70,7 +70,7 @@ class PartitionQueue:
             self.unsent[-1].limit_bytes = 0
 
     def peek(self) -> ProducerBatch | None:
-        """The batch to send next."""
+        """Return the batch to send next, or None if there is none."""
         if self.retries:
             incomplete = [batch for batch in self.retries if not batch.done]
             self.has_gap |= len(incomplete) < len(self.retries)
@@ -83,15 +83,16 @@ class PartitionQueue:
         return unsent[0] if unsent else None
 
     def may_pipeline(self, leader: int) -> bool:
-        """Whether another batch may follow those in flight.
+        """Return whether another batch may be sent while earlier batches are in flight.
 
-        Not before one has succeeded: a broker without state for a producer accepts any sequence
-        number, so the second batch could overtake a refused first one (KAFKA-14312).
+        This is allowed only after one batch has succeeded. A broker without state for a producer
+        accepts any sequence number, so the second batch could overtake a rejected first batch
+        (KAFKA-14312).
         """
         return self._pipelining and leader == self.leader and not (self.retries or self.has_gap)
 
     def take(self, leader: int) -> ProducerBatch:
-        """Close and number the batch that `peek` has returned; it is in flight from now on."""
+        """Close and number the batch that `peek` returned, and mark it as in flight."""
         batch = self.retries.pop(0) if self.retries else self.unsent.popleft()
         batch.limit_bytes = 0
         if batch.sequence == NO_SEQUENCE and self.producer.producer_id >= 0:
@@ -102,19 +103,22 @@ class PartitionQueue:
         return batch
 
     def acknowledged(self, batch: ProducerBatch) -> None:
-        """The broker has written a batch in flight."""
+        """Remove a batch that the broker has written, and allow pipelining again."""
         self.in_flight.remove(batch)
         self.backoff = None
         self._pipelining = True
 
     def requeue(self, batch: ProducerBatch) -> None:
-        """A request has failed. Unless the batch is completed, it will be sent again."""
+        """Move a batch whose request failed from `in_flight` to `retries`."""
         self.in_flight.remove(batch)
         self._pipelining = False
         insort(self.retries, batch, key=attrgetter("order"))
 
     def split(self, batch: ProducerBatch, cuts: list[int]) -> dict[int, ProducerBatch]:
-        """Replace a requeued batch by parts, keyed by first index; records keep their numbers."""
+        """Replace a requeued batch with its parts, and return the parts by their first index.
+
+        The records keep their sequence numbers.
+        """
         parts = dict(batch.split(cuts))
         if batch.sequence != NO_SEQUENCE:
             for start, part in parts.items():
@@ -129,7 +133,7 @@ class PartitionQueue:
         return self.sequence_rejected or (self.has_gap and not self.retries)
 
     def restart(self, producer: ProducerIdAndEpoch) -> None:
-        """Continue from sequence number 0."""
+        """Switch to a new producer id or epoch, and restart the sequence numbers at 0."""
         assert not self.in_flight, "a batch in flight may be written under its old number"
         self.producer = producer
         self.has_gap = self.sequence_rejected = False

@@ -1,8 +1,8 @@
-"""Which partition a record goes to.
+"""Chooses the partition of a record.
 
-A key's partition is `murmur2(key) & 0x7fffffff` modulo the number of partitions, so that clients in
-all languages which follow Java agree. Records without a key stick to one partition for a batch and
-then move to another (KIP-480).
+A key's partition is `murmur2(key) & 0x7fffffff` modulo the number of partitions, as in the Java
+client. Records without a key go to one partition until a batch is full, and then to another
+(KIP-480).
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.producer.record import check_partition
 
 Partitioner: TypeAlias = Callable[[bytes | None, list[int], list[int]], int]
-"""(serialized key, all partitions, those with a leader) to partition, as in aiokafka."""
+"""A function that takes the serialized key, all partition numbers, and the numbers of the
+partitions that have a leader, and returns a partition number. aiokafka uses the same signature.
+"""
 
 _SEED: Final = 0x9747B28C
 _M: Final = 0x5BD1E995
@@ -28,7 +30,7 @@ _CACHED_KEY_MAX_BYTES: Final = 64
 
 
 def murmur2(data: bytes) -> int:
-    """The 32-bit murmur2 hash with Kafka's seed, unsigned."""
+    """Return the unsigned 32-bit murmur2 hash of `data`, with Kafka's seed."""
     length = len(data)
     h = _SEED ^ length
     whole = length & ~3
@@ -42,10 +44,10 @@ def murmur2(data: bytes) -> int:
 
 
 class KeyHashes(dict[bytes, int]):
-    """`hashes[key] % partition_count` is the partition of a key.
+    """A cache of key hashes. `hashes[key] % partition_count` is the partition of a key.
 
-    Hashing is the dearest step of `send` and keys tend to repeat, so short ones are remembered, in
-    at most 11 MiB (ADR 27).
+    Hashing is the most expensive step of `send` and keys tend to repeat, so the hashes of short
+    keys are cached in at most 11 MiB (ADR 27).
     """
 
     def __missing__(self, key: bytes) -> int:
@@ -58,7 +60,7 @@ class KeyHashes(dict[bytes, int]):
 
 
 def other_partition(random: Random, available: list[int], current: int) -> int:
-    """Another one of the available partitions if there is any."""
+    """Return a random available partition, different from `current` if possible."""
     choice = available[int(random.random() * len(available))]
     if choice == current and len(available) > 1:
         choice = available[(available.index(choice) + 1) % len(available)]
@@ -66,12 +68,12 @@ def other_partition(random: Random, available: list[int], current: int) -> int:
 
 
 def available_partitions(topic: TopicInfo) -> list[int]:
-    """The partitions that have a leader."""
+    """Return the numbers of the partitions that have a leader."""
     return [number for number, partition in topic.partitions.items() if partition.leader >= 0]
 
 
 def custom_partition(partitioner: Partitioner, topic: TopicInfo, key: bytes | None) -> int:
-    """The choice of the application's partitioner. Raises ConfigError if it makes none."""
+    """Call the application's partitioner, and raise ConfigError if it fails or picks badly."""
     partitions = list(topic.partitions)
     try:
         chosen = check_partition(partitioner(key, partitions, available_partitions(topic)))
@@ -83,5 +85,4 @@ def custom_partition(partitioner: Partitioner, topic: TopicInfo, key: bytes | No
 
 
 def no_such_partition(topic: str, partition_count: int, partition: int) -> ConfigError:
-    """The error for a partition that the topic does not have."""
     return ConfigError(f"{topic} has no partition {partition}, only 0 to {partition_count - 1}")

@@ -1,8 +1,8 @@
-"""Records that cannot be put into a batch yet.
+"""Holds the records that cannot be put into a batch yet.
 
-Java's `send` blocks until it has the topic's metadata and its serializers have their schemas. Ours
-returns at once, and the record waits here. Later records of the topic queue behind it, which keeps
-their order.
+The Java client's `send` blocks until it has the topic's metadata and its serializers have their
+schemas. The SDK's `send` returns immediately, and the record waits here instead. Later records of
+the same topic queue behind it, which preserves their order.
 """
 
 from __future__ import annotations
@@ -27,18 +27,21 @@ _NEW_PARTITION_GRACE_S: Final = 0.5
 """How long a partition that was just added may take to appear in a broker's metadata."""
 _LISTING_VALID_S: Final = 5.0
 _GROUP_INTERVAL_S: Final = 0.05
-"""Records that are sent within this time of each other expire together."""
+"""Records that are sent within this time of each other share one delivery deadline."""
 
 
 class PendingRecord(NamedTuple):
-    """With `deferred`, which has the key and the value, `payload` is only the headers so far."""
+    """A record that is waiting for metadata or for its serializers.
+
+    If `deferred` is set, it holds the key and the value, and `payload` holds only the headers.
+    """
 
     partition: int | None
     timestamp_ms: int
     key: bytes | None
     payload: bytes
     context: Context
-    """The sender's, in which its serializers and its partitioner are called."""
+    """The sending task's context, in which the serializers and the partitioner are called."""
     deferred: DeferredRecord | None = None
 
 
@@ -69,7 +72,7 @@ class _PendingGroup(ProduceResult):
 
 
 class PendingRecords:
-    """Owns a backlog for each topic that has such records, and a task that works it off."""
+    """Keeps a backlog of waiting records for each topic, and runs a task that drains it."""
 
     def __init__(
         self,
@@ -86,7 +89,11 @@ class PendingRecords:
         self._loop = asyncio.get_running_loop()
 
     def add(self, topic: str, record: PendingRecord) -> Delivery:
-        """Accept a record. Raises BufferFull; TypeError or ValueError for topic or partition."""
+        """Add a record to its topic's backlog.
+
+        Raise BufferFull if the buffer is full, and TypeError or ConfigError for an invalid topic or
+        partition.
+        """
         known = self._accumulator.topics.get(topic)
         partition, now = record.partition or 0, self._loop.time()
         if (
@@ -113,7 +120,7 @@ class PendingRecords:
         return backlog[-1].append(record, size)
 
     async def ready_topic(self, topic: str, partition: int, deadline: float) -> TopicQueues:
-        """Wait until records can be appended to the topic directly. Raises ClientError."""
+        """Wait until the topic's backlog is drained and its metadata and serializers are ready."""
         check_topic(topic)
         for earlier in list(self.backlogs.get(topic, ())):
             if not earlier.done:
@@ -129,14 +136,15 @@ class PendingRecords:
                 if not group.done:
                     self._forward(group, await self._prepare(group))
             except Timeout as error:
-                group.last_error = group.last_error or error  # it is about to expire
+                # The group is about to expire, and this error will be part of its message.
+                group.last_error = group.last_error or error
             except ClientError as error:
                 self._incomplete.complete(group, error)
             backlog.popleft()
         del self.backlogs[name]
 
     def _fail_rest(self, name: str, backlog: deque[_PendingGroup], _: object) -> None:
-        """If its task was cancelled, the backlog must not hold up the topic's later records."""
+        """Fail the backlog of a cancelled task, so that it does not block later records."""
         if self.backlogs.get(name) is backlog:
             del self.backlogs[name]
             for group in backlog:
@@ -144,7 +152,11 @@ class PendingRecords:
                 self._incomplete.complete(group, error)
 
     async def _prepare(self, group: _PendingGroup) -> TopicQueues:
-        """Fetch what the group lacks. Its highest partition may turn out not to exist."""
+        """Bind the serializers and fetch the metadata that a group of records needs.
+
+        After a short grace period, this returns even if the group's highest partition does not
+        exist.
+        """
         backoff = self._cluster.backoff()
         while True:
             try:
@@ -163,14 +175,14 @@ class PendingRecords:
             await self._cluster.pause(backoff, group.deadline, group.last_error)
 
     async def list_partitions(self, name: str, deadline: float) -> list[int]:
-        """Fresh partition numbers; for a while `add` refuses others. Raises ClientError."""
+        """Fetch a topic's partition numbers. For a few seconds, `add` rejects all other numbers."""
         check_topic(name)
         topic = await self._fetch_metadata(name, deadline)
         topic.listed_until = self._loop.time() + _LISTING_VALID_S
         return list(range(topic.partition_count))
 
     async def _fetch_metadata(self, topic: str, deadline: float) -> TopicQueues:
-        """Ask the cluster until it has the topic. Raises ClientError."""
+        """Fetch a topic's metadata, retrying until the topic exists or the deadline passes."""
         self._accumulator.update(await self._cluster.topic(topic, deadline))
         return self._accumulator.topics[topic]
 
@@ -178,12 +190,13 @@ class PendingRecords:
         deliveries = [
             record.context.run(self._append, topic, record, group.deadline)
             for record in group.records
-            if not group.done  # a rejected record fails the rest of its transaction
+            # A rejected record fails the rest of its transaction, including this group.
+            if not group.done
         ]
         self._incomplete.forward(group, deliveries)
         if self._loop.time() - group.created > _GROUP_INTERVAL_S:
             for queue in topic.queues.values():
-                queue.close_last()  # later records must not inherit this group's deadline
+                queue.close_last()  # Later records must not inherit this group's earlier deadline.
 
     def _append(self, topic: TopicQueues, record: PendingRecord, deadline: float) -> Delivery:
         partition, timestamp_ms, key, payload, _, deferred = record

@@ -1,4 +1,4 @@
-"""The parts of a started producer, wired together, and the operations that span several."""
+"""Connects the parts of a running producer and implements the operations that span them."""
 
 from __future__ import annotations
 
@@ -34,16 +34,16 @@ from minikafka_client.producer.transaction_manager import TransactionManager
 from minikafka_client.producer.transaction_requests import TransactionRequests
 from minikafka_client.serialization.records import RecordSerializer
 
-if TYPE_CHECKING:  # a program that only produces need not load it
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
 
 logger = logging.getLogger(__name__)
 
 
 class Pipeline:
-    """Lives from `Producer.start` to `Producer.close`, which documents the operations.
+    """The state of a producer between `Producer.start` and `Producer.close`.
 
-    Deadlines are loop times.
+    `Producer` documents the operations. Deadlines are event loop times.
     """
 
     def __init__(
@@ -74,13 +74,13 @@ class Pipeline:
         self.accumulator.update(topic)
 
     def deadline(self, timeout_ms: float | None) -> float:
-        """The end of a call; by default it may take `delivery_timeout_ms`."""
+        """Return the loop time at which a call times out. The default is `delivery_timeout_ms`."""
         return self.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
 
-    # --- life
+    # --- lifecycle
 
     async def start(self) -> None:
-        """Connect and obtain a producer id, or leave nothing behind."""
+        """Connect and obtain a producer id. On failure, close all connections."""
         cluster = self.cluster
         deadline = self.deadline(cluster.config.connect_timeout_ms)
         try:
@@ -95,9 +95,9 @@ class Pipeline:
         self.is_open = True
 
     async def close(self, deadline: float) -> None:
-        """Stop accepting records, deliver until the deadline, and fail the rest.
+        """Stop accepting records, deliver until the deadline, and fail the remaining records.
 
-        A second caller waits for the first.
+        A second caller waits for the first call to finish.
         """
         if self._closed is not None:
             with contextlib.suppress(TimeoutError):
@@ -132,7 +132,7 @@ class Pipeline:
     # --- records
 
     def check_accepting(self) -> None:
-        """Raises the reason why no record can be sent now."""
+        """Raise Closed or a TransactionError if records cannot be sent now."""
         if not self.is_open:
             raise Closed("the producer is closed")
         if self._transactions is not None:
@@ -147,9 +147,9 @@ class Pipeline:
         partition: int | None,
         timestamp_ms: int | None,
     ) -> Delivery:
-        """Check and serialize a record, and queue it. If this raises, nothing was queued.
+        """Validate, serialize and queue a record. If this method raises, nothing was queued.
 
-        This runs for each record, so the checks are called only where they could object.
+        It runs for every record, so it calls the validation functions only when a cheap test fails.
         """
         if not self.is_open or self._transactions is not None:
             self.check_accepting()
@@ -183,7 +183,7 @@ class Pipeline:
     # --- waiting
 
     async def ready(self, timeout_ms: float | None) -> None:
-        """Wait for room in the buffer, and end a turn that has become long."""
+        """Wait for buffer space, or yield if the caller has kept the event loop busy."""
         if not self.incomplete.has_room:
             try:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
@@ -196,7 +196,7 @@ class Pipeline:
             raise Closed("the producer is closed")
 
     async def flush(self, deadline: float) -> None:
-        """Wait until every record accepted so far is complete. Raises Timeout."""
+        """Wait until every record accepted so far is complete. Raise Timeout at the deadline."""
         check_loop(self.loop)
         try:
             async with asyncio.timeout_at(deadline):
@@ -207,7 +207,7 @@ class Pipeline:
     # --- transactions
 
     def require_transactions(self) -> TransactionManager:
-        """Raises ConfigError for a producer without a transactional id."""
+        """Return the transaction manager. Raise ConfigError if there is no transactional id."""
         if self._transactions is None:
             raise ConfigError("transactions need Producer(..., transactional_id='a unique name')")
         return self._transactions

@@ -31,18 +31,55 @@ from minikafka_client.producer.spans import TracedSends
 from minikafka_client.producer.transaction import Transaction
 from minikafka_client.serialization.records import K, RecordSerializer, SerializerLike, V
 
-if TYPE_CHECKING:  # a program that only produces need not load it
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
 
 
 class Producer(Generic[K, V]):
-    """A producer for any number of topics and tasks; use it as an async context manager.
+    """A client that writes records to any number of topics. Use it with `async with`.
 
-    By default it is idempotent and waits for all in-sync replicas. Keys and values are bytes unless
-    serializers are given. `batch_bytes` bounds a batch before compression (by default 64 KiB, more
-    for a partition with a backlog), `buffer_bytes` all that is not acknowledged yet. Records that
-    fail are passed to `on_failure(topic, partition, record_count, error)`, or else logged. A
-    `timeout_ms` defaults to `delivery_timeout_ms`.
+    Several tasks may share one producer. By default it is idempotent and waits for all in-sync
+    replicas, so retries neither duplicate nor reorder records. Keys and values must be bytes unless
+    serializers are given.
+
+    Args:
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
+        acks: When a record counts as written. `"all"` (or -1) waits for all in-sync replicas, 1
+            waits for the leader only, and 0 does not wait for a response.
+        enable_idempotence: Whether brokers discard the duplicates that retries cause. This requires
+            `acks="all"` and a `max_in_flight` of at most 5. By default it is on whenever `acks` is
+            `"all"`.
+        linger_ms: How long a batch waits for more records before it is sent. Even with 0, the
+            records of one event loop iteration are batched.
+        batch_bytes: The size limit of a batch before compression. By default it is 64 KiB, and
+            grows up to 512 KiB for a partition with a backlog.
+        buffer_bytes: The limit on the size of all unacknowledged records, 32 MiB by default. `send`
+            raises BufferFull when it is reached.
+        max_request_bytes: The size limit of a Produce request. A record that does not fit fails
+            with `MESSAGE_TOO_LARGE`. By default a request holds up to 8 MiB, or one larger batch.
+        compression: `"gzip"`, `"snappy"`, `"lz4"` or `"zstd"`. By default batches are not
+            compressed. Codecs other than gzip may need an optional package.
+        max_in_flight: The maximum number of unanswered Produce requests per broker. Without
+            idempotence, a value above 1 lets retries reorder records.
+        delivery_timeout_ms: How long a record is retried before it fails with DeliveryTimeout. This
+            is also the default `timeout_ms` of most methods.
+        transactional_id: An id that enables transactions. It must be unique among running
+            producers. With it, records can be sent only inside a transaction.
+        transaction_timeout_ms: The time after which the coordinator aborts an open transaction.
+        key_serializer: A function or `Serializer` that converts keys to bytes. It is not called for
+            None.
+        value_serializer: A function or `Serializer` that converts values to bytes. It is not called
+            for None.
+        partitioner: A function `(key, all_partitions, available_partitions)` that returns the
+            partition number for a record. By default keys are hashed as in the Java client, and
+            records without a key fill one partition's batch at a time.
+        on_failure: A plain or async function `(topic, partition, record_count, error)` that is
+            called when records fail. By default failures are logged.
+        **options: The connection and security options in `ConnectionOptions`.
+
+    Raises:
+        ConfigError: An option is unknown or invalid, or the compression codec is not installed.
     """
 
     @accepts_aliases("producer")
@@ -91,7 +128,7 @@ class Producer(Generic[K, V]):
         self._starting = asyncio.Lock()
         self._pipeline: Pipeline | None = None
 
-    # --- life
+    # --- lifecycle
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -101,10 +138,15 @@ class Producer(Generic[K, V]):
         await self.close()
 
     async def start(self) -> None:
-        """Connect and obtain a producer id within `connect_timeout_ms`; harmless if started.
+        """Connect and obtain a producer id. Do nothing if the producer is already running.
 
-        With a `transactional_id`, this fences earlier producers with that id and aborts their open
-        transaction. Raises NotConnected, Timeout, AuthenticationError, BrokerError.
+        With a `transactional_id`, this fences earlier producers that have the same id and aborts
+        their open transaction.
+
+        Raises:
+            Timeout: The producer could not start within `connect_timeout_ms`.
+            AuthenticationError: The TLS handshake or SASL authentication failed.
+            BrokerError: A broker refused to issue a producer id, for example for lack of an ACL.
         """
         async with self._starting:
             if self._pipeline is not None and self._pipeline.is_open:
@@ -114,9 +156,13 @@ class Producer(Generic[K, V]):
             await self._pipeline.start()
 
     async def close(self, timeout_ms: float | None = None) -> None:
-        """Deliver for at most `timeout_ms` (`close_timeout_ms`), fail the rest, and disconnect.
+        """Deliver the pending records and disconnect. An open transaction is aborted.
 
-        An open transaction is aborted.
+        Records that are not acknowledged in time fail with Closed and are passed to `on_failure`.
+        This method does not raise for them.
+
+        Args:
+            timeout_ms: How long to keep delivering. Defaults to `close_timeout_ms`.
         """
         if self._pipeline is not None:
             limit_ms = self._config.close_timeout_ms if timeout_ms is None else timeout_ms
@@ -141,11 +187,30 @@ class Producer(Generic[K, V]):
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> Delivery:
-        """Queue a record without waiting; await the handle for its RecordMetadata, or drop it.
+        """Queue a record for sending and return immediately.
 
-        The key selects the partition unless `partition` is given. Value None is a tombstone. The
-        timestamp defaults to now. Raises BufferFull (await `ready()`), Closed, TransactionError,
-        and for a malformed record TypeError, ValueError or SerializationError.
+        Awaiting each result before the next `send` is slow. To send many records, await `ready`
+        between the calls and `flush` at the end, or use `send_many`.
+
+        Args:
+            topic: The name of the topic.
+            value: The record's value. None writes a tombstone.
+            key: The record's key. By default, records with the same key go to the same partition.
+            headers: The headers, as `(name, bytes)` pairs or as a mapping.
+            partition: The partition number. By default the partitioner chooses it.
+            timestamp_ms: The record's timestamp, in milliseconds since the epoch. Defaults to the
+                current time.
+
+        Returns:
+            A handle that you can await for the record's `RecordMetadata`, or ignore.
+
+        Raises:
+            BufferFull: Unacknowledged records fill `buffer_bytes`. Await `ready` and try again.
+            TypeError: An argument has the wrong type, such as a `str` value without a serializer.
+            ValueError: An argument is invalid, such as a negative partition number.
+            SerializationError: A serializer failed.
+            TransactionError: The producer is transactional and has no usable open transaction.
+            Closed: The producer is closed or has not been started.
         """
         pipeline = self._pipeline or self._open()
         if self._traced is not None:
@@ -162,7 +227,22 @@ class Producer(Generic[K, V]):
         partition: int | None = None,
         timestamp_ms: int | None = None,
     ) -> None:
-        """As `send`, without a handle: rely on `flush` and `on_failure`."""
+        """Queue a record like `send`, but return no handle.
+
+        Use `flush` to wait for delivery, and `on_failure` to learn of failures.
+
+        Args:
+            topic: The name of the topic.
+            value: The record's value. None writes a tombstone.
+            key: The record's key. By default, records with the same key go to the same partition.
+            headers: The headers, as `(name, bytes)` pairs or as a mapping.
+            partition: The partition number. By default the partitioner chooses it.
+            timestamp_ms: The record's timestamp, in milliseconds since the epoch. Defaults to the
+                current time.
+
+        Raises:
+            Exception: The same exceptions as `send`, such as BufferFull.
+        """
         self.send(
             topic, value, key=key, headers=headers, partition=partition, timestamp_ms=timestamp_ms
         )
@@ -177,11 +257,28 @@ class Producer(Generic[K, V]):
         partition: int | None = None,
         timeout_ms: float | None = None,
     ) -> list[SentBatch]:
-        """Send many records, waiting for buffer space as needed, and return where they went.
+        """Send many records to one topic and wait until all are acknowledged.
 
-        `keys` has one key for each value; `headers` go on every record. The result is in the order
-        of `values`; with keys, that holds for each partition. Raises what `send` and awaiting it
-        raise, at the first failure; other records may have been written.
+        The call waits for buffer space as needed. It raises at the first failure, and other records
+        may have been written by then.
+
+        Args:
+            topic: The name of the topic.
+            values: The values of the records.
+            keys: One key for each value. By default the records have no keys.
+            headers: The headers to add to every record.
+            partition: The partition number for all records. By default the partitioner chooses.
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Returns:
+            The positions of the records, as runs of consecutive offsets. The runs are in the order
+            of `values`. With keys, that order holds within each partition.
+
+        Raises:
+            DeliveryTimeout: Not all records were acknowledged in time.
+            BrokerError: A broker rejected a record.
+            ConfigError: `keys` and `values` differ in length, or the partition does not exist.
+            Exception: The exceptions of `send`, except BufferFull.
         """
         pipeline = self._open()
         tracing = self._traced and self._traced.send_many(topic, values, headers)
@@ -190,28 +287,56 @@ class Producer(Generic[K, V]):
             return await call.run(keys, values, pipeline.deadline(timeout_ms))
 
     async def ready(self, timeout_ms: float | None = None) -> None:
-        """Pace a loop that sends without awaiting; cheap enough to call for every record.
+        """Wait until the producer can take more records.
 
-        Waits until half of the buffer is free, and lets the event loop run if the caller has held
-        it for a while. Raises BufferFull at the timeout, Closed.
+        Await this method in a loop that calls `send` without awaiting the results. It is cheap
+        enough to call for every record. It waits until half of the buffer is free, and yields to
+        the event loop if the caller has occupied it for a while.
+
+        Args:
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            BufferFull: Half of the buffer did not become free within `timeout_ms`.
+            Closed: The producer is closed or has not been started.
         """
         await self._open().ready(timeout_ms)
 
     async def flush(self, timeout_ms: float | None = None) -> None:
-        """Wait until every record sent so far is acknowledged or reported as failed.
+        """Wait until every record sent so far is acknowledged or has failed.
 
-        Raises Timeout, Closed.
+        This method does not raise for failed records. They are passed to `on_failure` or logged.
+
+        Args:
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            Timeout: The call did not finish within `timeout_ms`.
+            Closed: The producer is closed or has not been started.
         """
         pipeline = self._open()
         await pipeline.flush(pipeline.deadline(timeout_ms))
 
     async def partitions(self, topic: str, timeout_ms: float | None = None) -> list[int]:
-        """Ask for the partitions of a topic, which the broker may create. Raises Timeout."""
+        """Fetch the partition numbers of a topic, waiting for the topic to exist.
+
+        Args:
+            topic: The name of the topic. The broker may create it; see `allow_auto_create_topics`.
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Returns:
+            The partition numbers in ascending order.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+            Closed: The producer is closed or has not been started.
+        """
         pipeline = self._open()
         return await pipeline.pending.list_partitions(topic, pipeline.deadline(timeout_ms))
 
     def metrics(self) -> dict[str, float]:
-        """Counters, gauges and latencies (ms) by name."""
+        """Return the producer's metrics by name, with latencies in milliseconds."""
         return self._metrics.snapshot()
 
     # --- transactions
@@ -219,12 +344,21 @@ class Producer(Generic[K, V]):
     def transaction(
         self, consumer: Consumer[Any, Any] | None = None, *, timeout_ms: float | None = None
     ) -> Transaction:
-        """An async context manager: what is sent inside is committed together or not at all.
+        """Return an async context manager that runs its block as one transaction.
 
-        With a `consumer`, its progress is part of the transaction, and it is rewound unless the
-        commit succeeds. `timeout_ms` bounds entering and leaving, which raise as
-        `begin_transaction` and `commit_transaction` do. An exception of the application aborts the
-        transaction and propagates.
+        The records that are sent inside the block are committed together or not at all. If the
+        block raises an exception, the transaction is aborted and the exception propagates. Entering
+        and leaving raise the exceptions of `begin_transaction` and `commit_transaction`.
+
+        Args:
+            consumer: A consumer whose offsets are committed with the transaction. It is rewound to
+                its committed offsets unless the commit succeeds.
+            timeout_ms: The time limit for entering the block, and again for leaving it. Defaults to
+                `delivery_timeout_ms`.
+
+        Raises:
+            ConfigError: The producer has no `transactional_id`.
+            Closed: The producer is closed or has not been started.
         """
         return Transaction(self._open(), consumer, timeout_ms)
 
@@ -235,37 +369,73 @@ class Producer(Generic[K, V]):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Commit the group's offsets with the open transaction (KIP-447).
+        """Add a consumer group's offsets to the open transaction (KIP-447).
 
-        By default they cover all records that the consumer has returned. Raises BrokerError (as
-        when the consumer has lost a partition), Timeout or TransactionError; the transaction can
-        then only be aborted.
+        If this method fails, the transaction can only be aborted.
+
+        Args:
+            consumer: The consumer whose group the offsets belong to. Its auto commit is turned off.
+            offsets: The offset of the next record to consume in each partition. By default the
+                offsets cover all records that the consumer has returned.
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            BrokerError: The offsets were rejected, for example because a rebalance has revoked a
+                partition.
+            TransactionError: No transaction is open, or the open one has already failed.
+            ConfigError: The producer has no `transactional_id`, or the consumer has no group.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         pipeline = self._open()
         await pipeline.send_offsets(consumer, offsets, pipeline.deadline(timeout_ms))
 
     async def begin_transaction(self, timeout_ms: float | None = None) -> None:
-        """Open a transaction, once another task's or an unconfirmed one has ended.
+        """Begin a transaction. Prefer `transaction`, which also commits or aborts it.
 
-        Raises ProducerFenced, Timeout, and TransactionStateError if this task has one open.
+        The call first waits for another task's transaction, or an unconfirmed one, to finish.
+
+        Args:
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            TransactionStateError: The calling task already has an open transaction.
+            ProducerFenced: A newer producer has the same `transactional_id`.
+            ConfigError: The producer has no `transactional_id`.
+            Timeout: The previous transaction did not finish within `timeout_ms`.
         """
         pipeline = self._open()
         await pipeline.require_transactions().begin(pipeline.deadline(timeout_ms))
 
     async def commit_transaction(self, timeout_ms: float | None = None) -> None:
-        """Flush and commit. Called again, it reports the outcome of the same transaction.
+        """Flush the records of the open transaction and commit it.
 
-        Raises TransactionAborted (not committed; the producer is usable), ProducerFenced (not
-        committed; close the producer) or TransactionOutcomeUnknown (the commit goes on).
+        Calling this method again reports the outcome of the same transaction.
+
+        Args:
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            TransactionAborted: The transaction was not committed. The producer can begin another.
+            ProducerFenced: The transaction was not committed, and the producer must be closed.
+            TransactionOutcomeUnknown: The commit was not confirmed in time and continues in the
+                background. Call this method again instead of repeating the transaction.
+            TransactionStateError: No transaction has begun.
         """
         pipeline = self._open()
         await pipeline.commit_transaction(pipeline.deadline(timeout_ms))
 
     async def abort_transaction(self, timeout_ms: float | None = None) -> None:
-        """Abort the open transaction, if any; its incomplete records fail with TransactionAborted.
+        """Abort the open transaction. Do nothing if there is none.
 
-        Raises Timeout (the abort goes on), ProducerFenced, and TransactionStateError while a commit
-        is unconfirmed.
+        Records of the transaction that are not acknowledged yet fail with TransactionAborted.
+
+        Args:
+            timeout_ms: The time limit for the call. Defaults to `delivery_timeout_ms`.
+
+        Raises:
+            Timeout: The abort was not confirmed in time and continues in the background.
+            ProducerFenced: A newer producer has the same `transactional_id`.
+            TransactionStateError: A commit is in progress and has not been confirmed.
         """
         pipeline = self._open()
         await pipeline.require_transactions().abort(pipeline.deadline(timeout_ms))

@@ -1,7 +1,7 @@
-"""The checks that a record passes before it is accepted, and what describes it once written.
+"""Validates records before the producer accepts them, and describes written records.
 
-Whatever could fail later, in a batch, has to fail here, where the error reaches the caller and
-affects no other record.
+Anything that could later make a whole batch fail must be detected here, where the error reaches the
+caller and affects no other record.
 """
 
 from __future__ import annotations
@@ -16,12 +16,20 @@ HeadersLike: TypeAlias = Headers | Mapping[str, bytes | None]
 """Headers as (name, value) pairs, in which a name may repeat, or as a mapping."""
 
 RECORD_OVERHEAD_BYTES: Final = 18
-"""What is reserved for a record besides its payload."""
+"""The buffer space that is reserved for each record in addition to its payload."""
 _NO_TIMESTAMP: Final = -1
 
 
 class RecordMetadata(NamedTuple):
-    """The position of an acknowledged record; offset -1 with acks=0."""
+    """The position of a record that the broker has acknowledged.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition number.
+        offset: The record's offset, or -1 if it is unknown, as with `acks=0`.
+        timestamp_ms: The record's timestamp, in milliseconds since the epoch. The broker sets it if
+            the topic uses LogAppendTime.
+    """
 
     topic: str
     partition: int
@@ -30,7 +38,15 @@ class RecordMetadata(NamedTuple):
 
 
 class SentBatch(NamedTuple):
-    """The position of `record_count` consecutive records; offset and timestamp of the first."""
+    """The position of a run of consecutive records that `Producer.send_many` has written.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition number.
+        base_offset: The offset of the first record, or -1 if it is unknown, as with `acks=0`.
+        record_count: The number of records.
+        timestamp_ms: The timestamp of the first record, in milliseconds since the epoch.
+    """
 
     topic: str
     partition: int
@@ -40,7 +56,7 @@ class SentBatch(NamedTuple):
 
 
 def check_bytes(data: object, field: str) -> bytes | None:
-    """An immutable copy of a key or value. Raises TypeError."""
+    """Return a key or value as immutable bytes. Raise TypeError if it is not bytes-like."""
     if data is None or isinstance(data, bytes):
         return data
     if isinstance(data, bytearray | memoryview):
@@ -50,7 +66,10 @@ def check_bytes(data: object, field: str) -> bytes | None:
 
 
 def check_headers(headers: HeadersLike) -> Headers:
-    """The headers as pairs, not always a copy. Raises TypeError, ValueError for a bad name."""
+    """Return the headers as validated pairs. A valid list is returned without being copied.
+
+    Raise TypeError for a wrong type, and ValueError for a name that is not valid UTF-8.
+    """
     pairs: Headers
     if type(headers) is list:
         pairs = headers
@@ -64,16 +83,17 @@ def check_headers(headers: HeadersLike) -> Headers:
 
 def _check_header_name(name: object) -> str:
     if isinstance(name, str):
-        return name.encode().decode()  # a lone surrogate cannot be encoded
+        # Encoding raises for a lone surrogate, which must fail here and not later.
+        return name.encode().decode()
     if isinstance(name, bytes):
         return name.decode()
     raise TypeError(f"a header name must be str, not {type(name).__name__}")
 
 
 def check_topic(topic: object) -> None:
-    """Raises TypeError or ValueError for a name that no request can carry.
+    """Raise TypeError or ValueError for a topic name that cannot be encoded in a request.
 
-    The broker judges all other names.
+    The broker validates all other names.
     """
     if not isinstance(topic, str):
         raise TypeError(f"a topic must be str, not {type(topic).__name__}")
@@ -82,12 +102,12 @@ def check_topic(topic: object) -> None:
 
 
 def check_partition(partition: object) -> int:
-    """Raises TypeError or ConfigError."""
+    """Return a partition number as an int. Raise TypeError or ConfigError if it is invalid."""
     return _check_integer("partition", partition, 0, 1 << 31)
 
 
 def check_timestamp(timestamp_ms: object) -> int:
-    """Raises TypeError or ConfigError."""
+    """Return a timestamp as an int. Raise TypeError or ConfigError if it is invalid."""
     return _check_integer("timestamp_ms", timestamp_ms, _NO_TIMESTAMP, (1 << 63) - 1)
 
 

@@ -1,11 +1,12 @@
-"""Decides what becomes of a batch when its Produce request has ended.
+"""Decides what happens to a batch after its Produce request has finished.
 
-* Written, now or earlier: it is complete.
-* A retriable error or no response: it is retried after a backoff, until it expires.
-* Too large: its halves are retried (KIP-126), so that only a record that is too large fails.
-* Some records are invalid (KIP-467): those fail, and the others are retried.
-* Out of sequence: it is retried, in a new epoch if no earlier batch accounts for the error.
-* Anything else: it fails.
+* If the batch was written, now or by an earlier attempt, it is complete.
+* After a retriable error or a lost response, it is retried with backoff until it expires.
+* If it is too large, its halves are retried (KIP-126), so only an oversized record fails.
+* If some records are invalid (KIP-467), those records fail and the others are retried.
+* If it is out of sequence, it is retried, in a new epoch unless an earlier batch explains the
+  error.
+* After any other error, the batch fails.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ _SIZE_SETTINGS: Final = {
     ErrorCode.RECORD_LIST_TOO_LARGE: "the topic's segment.bytes",
 }
 _WARN_AFTER_S: Final = 1.0
-"""Retries within this time are routine, as when a leader moves."""
+"""Retries are logged only after this long, because short ones are normal when a leader moves."""
 
 
 class ResponseHandler:
-    """Completes, requeues and splits batches; `refresh_metadata` takes a topic."""
+    """Completes, requeues or splits batches. `refresh_metadata` is called with a topic name."""
 
     def __init__(
         self,
@@ -68,7 +69,9 @@ class ResponseHandler:
                 self._handle_error(queue, batch, response)
             return
         if 0 <= response.base_offset <= queue.last_base_offset:
-            self._refresh_metadata(queue.topic)  # it may have been recreated with other partitions
+            # The offset did not advance, so the topic may have been recreated with other
+            # partitions.
+            self._refresh_metadata(queue.topic)
         queue.last_base_offset = batch.base_offset = response.base_offset
         batch.append_time_ms = response.log_append_time_ms
         self.acknowledge(queue, batch)
@@ -85,7 +88,7 @@ class ResponseHandler:
     def handle_no_response(
         self, queue: PartitionQueue, batch: ProducerBatch, error: ClientError
     ) -> None:
-        """The request was lost or could not be sent; the partition may have another leader."""
+        """Retry or fail a batch whose request was lost or could not be sent."""
         queue.requeue(batch)
         if not error.retriable:
             self._incomplete.complete(batch, error)
@@ -94,7 +97,7 @@ class ResponseHandler:
             self._back_off(queue, batch, error)
 
     def handle_oversized(self, queue: PartitionQueue, batch: ProducerBatch) -> None:
-        """A request with this batch alone would exceed the producer's own limit."""
+        """Split or fail a batch that does not fit into `max_request_bytes` even on its own."""
         queue.requeue(batch)
         if not batch.done:
             setting = "max_request_bytes (max.request.size)"

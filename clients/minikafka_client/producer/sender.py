@@ -1,7 +1,8 @@
-"""Sends batches to their leaders.
+"""Sends batches to the leaders of their partitions.
 
-There is no sender task: `drain` runs after each turn of the loop in which records arrived, after
-each response, and when a linger time or a backoff ends. Tasks only connect and fetch metadata.
+There is no sender task. Instead, `drain` runs after each event loop iteration in which records
+arrived, after each response, and when a linger time or a backoff ends. Tasks are used only to
+connect and to fetch metadata.
 """
 
 from __future__ import annotations
@@ -39,24 +40,28 @@ _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]
 """The contents of one request, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 8 << 20
-"""Without `max_request_bytes`; only a single batch may be larger."""
+"""The request size limit if `max_request_bytes` is not set. A single batch may exceed it."""
 _HEADER_BYTES: Final = 15
-"""The size prefix and a request's header, without the client id."""
+"""The size of a request's length prefix and header, excluding the client id."""
 _REQUEST_OVERHEAD_BYTES: Final = 16
 _BATCH_OVERHEAD_BYTES: Final = 16
-"""What a request has at most besides its transactional id, batches and their topics' names."""
+"""Upper bounds on the fixed overhead of a request and of each batch in it. They exclude the
+transactional id and the topic names.
+"""
 _SUSPICIOUS_BYTES: Final = 1_000_000
-"""Some services close a connection that brings a request of about this size."""
+"""Some hosted Kafka services close the connection when a request is about this large."""
 _BROKER_TIMEOUT_SHARE: Final = 0.9
-"""The broker should report missing replicas before the client gives up the connection."""
+"""The fraction of the request timeout that the broker gets, so that it reports missing replicas
+before the client closes the connection.
+"""
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
 _TIMER_SLACK_S: Final = 0.001
 
 
 class Sender:
-    """Owns the requests in flight, at most `max_in_flight` for each broker.
+    """Sends Produce requests, with at most `max_in_flight` unanswered per broker.
 
-    `on_metadata` receives the topics that the sender had to refresh.
+    `on_metadata` receives the new metadata of each topic that the sender has refreshed.
     """
 
     def __init__(
@@ -94,18 +99,18 @@ class Sender:
     # --- when to send
 
     def drain(self) -> None:
-        """Send whatever may be sent now."""
+        """Send every batch that is ready to be sent."""
         while self.queues and (requests := self._collect()):
             for leader, batches in requests.items():
                 self._send(leader, batches)
 
     def send_now(self, batch: ProducerBatch) -> None:
-        """Drain for a caller that awaits an open batch, unless its leader is busy anyway."""
+        """Send early because a caller awaits `batch`, unless its leader has requests in flight."""
         if not self._in_flight[self._cluster.leader(batch.topic, batch.partition)]:
             self.drain()
 
     async def without_linger(self, wait: Callable[[], Awaitable[None]]) -> None:
-        """Send open batches at once for as long as `wait` takes."""
+        """Await `wait()`, and send open batches without lingering in the meantime."""
         self._flush_count += 1
         try:
             self.drain()
@@ -114,12 +119,11 @@ class Sender:
             self._flush_count -= 1
 
     def close(self) -> None:
-        """Stop the timer."""
         if self._timer is not None:
             self._timer.cancel()
 
     def _collect(self) -> dict[int, _Batches]:
-        """Take at most one batch from each queue; returns them by leader."""
+        """Take at most one ready batch from each queue, and return the batches by leader."""
         requests: dict[int, _Batches] = {}
         sizes: dict[int, int] = {}
         for queue in list(self.queues):
@@ -144,10 +148,10 @@ class Sender:
         return requests
 
     def _is_ready(self, queue: PartitionQueue, batch: ProducerBatch, leader: int) -> bool:
-        """Whether the batch can be sent now. If not, something will call `drain` again."""
+        """Return whether the batch can be sent now. If not, ensure that `drain` runs again."""
         filling = batch.size_bytes < batch.limit_bytes and not self._flush_count
-        # A broker serves a connection's requests one at a time, so small ones in a row only wait
-        # for each other. Measured: bench/sdk/latency.py.
+        # A broker serves a connection's requests one at a time, so pipelining small batches gains
+        # nothing. See bench/sdk/latency.py.
         if queue.in_flight and (filling or not queue.may_pipeline(leader)):
             return False
         due = queue.not_before
@@ -205,7 +209,11 @@ class Sender:
             self._confirm(leader, channel)
 
     def _send_apart(self, leader: int, batches: _Batches) -> None:
-        """The request is too large: a record is, or compression has made a batch larger."""
+        """Send the batches of an oversized request separately, or split a single batch.
+
+        A request can exceed the limit because of one large record, or because compression enlarged
+        a batch.
+        """
         for place, (queue, batch) in batches.items():
             if len(batches) > 1:
                 self._send(leader, {place: (queue, batch)})
@@ -261,9 +269,9 @@ class Sender:
     # --- acks=0
 
     def _confirm(self, leader: int, channel: Channel) -> asyncio.Event:
-        """Send a request whose response shows that the broker has read all before it.
+        """Send an ApiVersions request, whose response proves that earlier requests were read.
 
-        It counts as in flight, which keeps records from piling up in the connection's write buffer.
+        The request counts as in flight, which stops records from piling up in the write buffer.
         """
         ended = asyncio.Event()
 
@@ -278,7 +286,7 @@ class Sender:
         return ended
 
     async def wait_until_read(self) -> None:
-        """Wait until the brokers have read what was sent with acks=0; closing would discard it."""
+        """Wait until the brokers have read all acks=0 records, which a close would lose."""
         for leader in list(self._unconfirmed_bytes):
             if (channel := self._cluster.connected(leader)) is not None:
                 await self._confirm(leader, channel).wait()
@@ -296,7 +304,8 @@ class Sender:
             return
         error = attempt.exception()
         waiting = [q for q in self.queues if self._cluster.leader(q.topic, q.partition) == leader]
-        if error is None or not waiting:  # their leader may have changed during the attempt
+        # The queues may have moved to another leader during the attempt.
+        if error is None or not waiting:
             self.drain()
             return
         for queue in waiting:
@@ -309,7 +318,7 @@ class Sender:
             self._refresh = self._cluster.scope.spawn(self._refresh_stale_topics(), "find leaders")
 
     async def _refresh_stale_topics(self) -> None:
-        """Runs for as long as `drain` finds batches without a reachable leader."""
+        """Refresh metadata with backoff for as long as some batches have no reachable leader."""
         backoff = self._cluster.backoff()
         while self._stale_topics:
             await asyncio.sleep(backoff.next_delay_s())

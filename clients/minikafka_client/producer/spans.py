@@ -1,4 +1,4 @@
-"""A producer's use of its tracer: headers for each record, and a span that lasts to its outcome."""
+"""Adds trace headers to a producer's records, and keeps each span open until delivery."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from minikafka_client.producer.record import HeadersLike, check_headers
 
 
 class TracedSends:
-    """Wraps `Producer.send` and `Producer.send_many`."""
+    """Adds tracing to `Producer.send` and `Producer.send_many`."""
 
     def __init__(self, tracer: Tracer, config: ClientConfig) -> None:
         self._tracer = tracer
@@ -37,7 +37,7 @@ class TracedSends:
         partition: int | None,
         timestamp_ms: int | None,
     ) -> Delivery:
-        """As `Pipeline.accept`, with the caller's trace context among the headers."""
+        """Queue a record like `Pipeline.accept`, with the caller's trace context in its headers."""
         pairs = list(check_headers(headers or ()))
         if self._spans is None:
             headers = with_trace_headers(pairs, self._tracer.inject(topic))
@@ -48,7 +48,7 @@ class TracedSends:
             delivery = pipeline.accept(topic, key, value, headers, partition, timestamp_ms)
 
         def end_when_done(_: object = None) -> None:
-            if not delivery.done:  # again if the record has moved to another batch
+            if not delivery.done:  # This wait repeats if the record is forwarded to another batch.
                 delivery.batch.wait(pipeline.loop).add_done_callback(end_when_done)
             elif delivery.failure is not None:
                 span.end(delivery.failure)
@@ -62,7 +62,7 @@ class TracedSends:
     def send_many(
         self, topic: str, values: Iterable[object], headers: HeadersLike
     ) -> Iterator[HeadersLike]:
-        """The headers for all records that are sent and awaited within the block."""
+        """Trace a `send_many` call that runs in the block, and yield its records' headers."""
         pairs = list(check_headers(headers or ()))
         if self._spans is None:
             yield with_trace_headers(pairs, self._tracer.inject(topic))

@@ -9,14 +9,23 @@ from typing import TYPE_CHECKING, Any
 from minikafka_client.errors import ClientError, Closed, TransactionAborted, TransactionStateError
 from minikafka_client.producer.pipeline import Pipeline
 
-if TYPE_CHECKING:  # a program that only produces need not load it
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
 
 logger = logging.getLogger(__name__)
 
 
 class Transaction:
-    """Begins on entry; commits if the block ends normally, and aborts if it does not."""
+    """An async context manager that begins a transaction, and commits or aborts it on exit.
+
+    The transaction is committed if the block finishes normally. Create an instance with
+    `Producer.transaction`.
+
+    Args:
+        pipeline: The internal state of the running producer.
+        consumer: The consumer whose offsets are committed with the transaction, or None.
+        timeout_ms: The time limit for entering and for leaving, or None for the default.
+    """
 
     def __init__(
         self, pipeline: Pipeline, consumer: Consumer[Any, Any] | None, timeout_ms: float | None
@@ -30,7 +39,8 @@ class Transaction:
         try:
             await self._manager.begin(self._pipeline.deadline(self._timeout_ms), self._consumer)
         except TransactionStateError:
-            raise  # nested: the consumer's records belong to the transaction that is open
+            # Do not rewind on a nested call, because the records belong to the open transaction.
+            raise
         except BaseException:
             self._manager.fail_reader_of(self._consumer)
             self._rewind()
@@ -50,19 +60,24 @@ class Transaction:
         try:
             await self._pipeline.commit_transaction(deadline)
         except BaseException:
-            # Also right if the outcome is unknown: the group withholds its offsets until it is not.
+            # Rewinding is safe even if the outcome is unknown, because the coordinator withholds
+            # the group's offsets until the transaction is decided.
             self._rewind()
             raise
 
     async def _abort(self, error: BaseException, deadline: float) -> None:
-        """Raises the outcome for an error of the transaction itself; others are the caller's."""
+        """Rewind the consumer and abort the transaction because the block raised `error`.
+
+        If `error` came from the transaction itself, raise the transaction's outcome instead.
+        """
         self._rewind()
         if isinstance(error, TransactionAborted) or self._manager.has_failed_with(error):
             assert isinstance(error, ClientError)
             self._manager.fail(error)
-            await self._pipeline.commit_transaction(deadline)  # aborts, and raises why
+            # Committing a failed transaction aborts it and raises the reason.
+            await self._pipeline.commit_transaction(deadline)
         elif not isinstance(error, Exception):
-            self._manager.abort_soon()  # a cancellation must not wait for a broker
+            self._manager.abort_soon()  # A cancelled task must not wait for a broker.
         else:
             briefly = self._pipeline.deadline(self._pipeline.cluster.config.close_timeout_ms)
             try:
@@ -72,5 +87,6 @@ class Transaction:
 
     def _rewind(self) -> None:
         if self._consumer is not None:
-            with contextlib.suppress(Closed):  # it will read nothing more
+            # A closed consumer reads nothing more, so it need not be rewound.
+            with contextlib.suppress(Closed):
                 self._consumer.seek_to_committed()

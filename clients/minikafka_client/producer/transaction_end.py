@@ -1,7 +1,8 @@
-"""The exchange with the coordinator that ends a transaction, and what its errors prove.
+"""Ends a transaction at the coordinator and interprets the coordinator's errors.
 
-EndTxn reports a transaction that has timed out like a producer that was fenced. InitProducerId with
-the current epoch tells the two apart: it succeeds only for the first (KIP-360, KIP-588).
+EndTxn returns the same error for a timed-out transaction as for a fenced producer. InitProducerId
+with the current epoch distinguishes the two, because it succeeds only after a timeout (KIP-360,
+KIP-588).
 """
 
 from __future__ import annotations
@@ -19,35 +20,47 @@ _REFUSALS: Final = (*STALE_EPOCH, *NOT_COMMITTED, ErrorCode.INVALID_PRODUCER_ID_
 
 
 class TransactionEnd:
-    """Retries until the coordinator answers. Whatever it raises ends the producer's life."""
+    """Ends one transaction, retrying until the coordinator responds.
+
+    Any exception from its methods is fatal for the producer.
+    """
 
     def __init__(self, requests: TransactionRequests) -> None:
         self._requests = requests
         self._producer = requests.producer
         self._in_doubt = False
-        """Whether an attempt may have taken effect unnoticed, or still might."""
+        """Whether an earlier attempt may have taken effect, or may still do so, without a response.
+        """
         self._refused = False
         self._may_be_fenced = False
 
     async def commit(self) -> BrokerError | None:
-        """Returns the reason if the transaction is not committed; raises if that is unknown."""
+        """Commit the transaction. Return None on success, or the error that prevented the commit.
+
+        Raise BrokerError if the outcome cannot be determined.
+        """
         refusal = await self._end(commit=True)
         if refusal is not None and self._in_doubt and refusal.code not in NOT_COMMITTED:
             if refusal.code not in STALE_EPOCH:
                 raise refusal
-            await self.prepare_next(clean=False)  # proves a timeout, or raises
+            # Success proves that the transaction timed out. A fenced producer raises here.
+            await self.prepare_next(clean=False)
         return refusal
 
     async def abort(self) -> None:
-        """A refusal means timed out, never begun, or fenced; `prepare_next` finds out."""
+        """Abort the transaction, ignoring a rejection by the coordinator.
+
+        A rejection means that the transaction timed out or never began, or that the producer is
+        fenced. `prepare_next` determines which.
+        """
         await self._end(commit=False)
 
     async def prepare_next(self, *, clean: bool) -> None:
-        """Ensure a new epoch unless every request of the transaction has plainly succeeded.
+        """Obtain a new epoch, unless every request of the transaction has clearly succeeded.
 
-        It restarts the sequence numbers, and keeps a delayed request out of the next transaction.
-        It is not taken every time: a coordinator that moves forgets the previous epoch, so a retry
-        of InitProducerId can then look like fencing.
+        A new epoch restarts the sequence numbers and keeps a delayed request out of the next
+        transaction. It is not requested every time, because a coordinator that moves forgets the
+        previous epoch, and a retried InitProducerId can then be mistaken for fencing.
         """
         needed = not clean or self._in_doubt or self._refused
         if needed and self._requests.producer == self._producer:
@@ -69,6 +82,7 @@ class TransactionEnd:
             if error.code not in _REFUSALS:
                 raise
             self._refused = True
-            self._may_be_fenced = error.code not in NOT_COMMITTED  # the epoch is checked first
+            # The coordinator checks the epoch first, so these two errors rule out fencing.
+            self._may_be_fenced = error.code not in NOT_COMMITTED
             return error
         return None

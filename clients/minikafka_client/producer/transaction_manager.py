@@ -1,12 +1,12 @@
-"""The life of a producer's transactions (KIP-98, KIP-360, KIP-890).
+"""The state machine of a producer's transactions (KIP-98, KIP-360, KIP-890).
 
     OPEN ──commit──> FLUSHING ──all acknowledged──> COMMITTING ──> committed
       │                 │ a failure, a timeout          │ refused
       └──abort──────────┴─────────> ABORTING <──────────┘ ──> aborted, or fenced
 
-The EndTxn exchange runs in a task of its own until the coordinator answers. A caller that times out
-or is cancelled only stops waiting, so the producer is never left between two states, and a commit
-that may have arrived is never followed by an abort.
+The EndTxn exchange runs in a separate task until the coordinator responds. A caller that times out
+or is cancelled only stops waiting. The producer is therefore never left between two states, and it
+never aborts after a commit that may have arrived.
 """
 
 from __future__ import annotations
@@ -56,24 +56,24 @@ class _InputRewound(ClientError):
 class _Transaction:
     owner: asyncio.Task[object] | None
     consumer: object = None
-    """Whose progress it commits at its end."""
+    """The consumer whose offsets the transaction commits, or None."""
     state: _State = _State.OPEN
     started: bool = False
-    """Whether a broker may know of it."""
+    """Whether a broker may have received a request of this transaction."""
     failure: ClientError | None = None
-    """The first error, after which it can only be aborted."""
+    """The first error. Once it is set, the transaction can only be aborted."""
     partitions: dict[PartitionQueue, bool] = field(default_factory=dict)
-    """In version 1, whether each has been added."""
+    """Whether AddPartitionsToTxn has succeeded for each partition, in protocol version 1."""
     adding: asyncio.Task[None] | None = None
     offsets_in_flight: int = 0
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     clean: bool = True
-    """Whether it ends without a failed or outstanding request."""
+    """Whether the transaction ended without a failed or outstanding request."""
     committed: bool = False
 
 
 class TransactionManager:
-    """Owns the latest transaction, and the error that ends the producer's life, if any."""
+    """Tracks a producer's latest transaction, and the fatal error of the producer, if any."""
 
     def __init__(
         self, cluster: Cluster, incomplete: IncompleteBatches, requests: TransactionRequests
@@ -84,18 +84,18 @@ class TransactionManager:
         self._name = f"transaction {requests.transactional_id}"
         self._latest: _Transaction | None = None
         self._in_doubt: WeakKeyDictionary[object, _Transaction] = WeakKeyDictionary()
-        """By task, the commit whose outcome it has not learned."""
+        """For each task, the transaction whose commit outcome the task has not received yet."""
         self._fatal: ClientError | None = None
         self._commits = cluster.metrics.counter("txn-commit-total")
         self._aborts = cluster.metrics.counter("txn-abort-total")
         incomplete.failure_listener = self.fail
 
     async def start(self, deadline: float) -> None:
-        """Fence earlier producers and abort what they left open. Raises ClientError."""
+        """Obtain a producer id, which fences earlier producers and aborts their transaction."""
         await self._requests.retry(self._requests.init_producer_id, deadline)
 
     async def close(self, reason: ClientError, deadline: float) -> None:
-        """Abort an open transaction, and wait for one that is ending."""
+        """Abort an open transaction, and wait until the latest transaction has ended."""
         transaction = self._latest
         if transaction is None:
             return
@@ -109,7 +109,7 @@ class TransactionManager:
             self._fatal = self._fatal or reason
             transaction.ended.set()
 
-    # --- the application's calls; `Producer` documents them
+    # --- calls from the application, documented in `Producer`
 
     async def begin(self, deadline: float, consumer: object = None) -> None:
         """Open a transaction, after the previous one has ended."""
@@ -124,7 +124,7 @@ class TransactionManager:
         self._latest = _Transaction(caller, consumer)
 
     def check_open(self) -> _Transaction:
-        """The transaction that takes records and offsets. Raises the reason if there is none."""
+        """Return the open transaction, or raise the reason why records cannot be sent."""
         self._raise_if_fatal()
         transaction = self._latest
         if transaction is None or transaction.state is not _State.OPEN:
@@ -142,7 +142,7 @@ class TransactionManager:
         offsets: Mapping[TopicPartition, tuple[int, int]],
         deadline: float,
     ) -> None:
-        """Add a group's offsets. Unless this returns, the transaction cannot commit."""
+        """Add a group's offsets. The transaction cannot commit unless this call succeeds."""
         transaction = self.check_open()
         if not offsets:
             return
@@ -174,7 +174,11 @@ class TransactionManager:
         raise TransactionOutcomeUnknown(self._cluster.explain(text)) from self._fatal
 
     def _to_commit(self) -> _Transaction:
-        """A task that asks again must not commit what another task has begun since."""
+        """Return the transaction that the calling task wants to commit.
+
+        A task that repeats an unconfirmed commit must not commit a transaction that another task
+        has begun since.
+        """
         if self._latest is None:
             raise TransactionStateError("no transaction has begun")
         earlier, owner = self._in_doubt.pop(asyncio.current_task(), None), self._latest.owner
@@ -203,14 +207,17 @@ class TransactionManager:
     # --- failures
 
     def fail(self, error: ClientError) -> None:
-        """Rule out a commit of the open transaction, and drop its remaining records."""
+        """Mark the open transaction as failed, and fail its incomplete records."""
         transaction = self._latest
         if transaction is not None and transaction.failure is None:
             transaction.failure = error
             self._incomplete.fail_all(self._aborted(transaction))
 
     def fail_reader_of(self, consumer: object) -> None:
-        """The consumer is rewound: an open transaction would commit output without its offsets."""
+        """Fail the open transaction if it uses this consumer, which is about to be rewound.
+
+        Otherwise the transaction would commit its output without the matching input offsets.
+        """
         transaction = self._latest
         if consumer is None or transaction is None or transaction.state is not _State.OPEN:
             return
@@ -218,7 +225,7 @@ class TransactionManager:
             self.fail(_InputRewound("a task that could not begin its own has rewound the consumer"))
 
     def has_failed_with(self, error: BaseException) -> bool:
-        """Whether this is the error that ruled out a commit."""
+        """Return whether `error` is the error that made the latest transaction fail."""
         return self._latest is not None and self._latest.failure is error
 
     def _aborted(self, transaction: _Transaction) -> TransactionAborted:
@@ -234,7 +241,7 @@ class TransactionManager:
         if self._fatal is not None:
             raise self._fatal.with_traceback(None)
 
-    # --- the sender's calls; see `Admission`
+    # --- calls from the sender, documented in `Admission`
 
     @property
     def produce_at_most(self) -> int:
@@ -242,7 +249,7 @@ class TransactionManager:
         return self._requests.produce_at_most
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Whether the queue's partition is part of the transaction, in the current epoch."""
+        """Return whether the queue may send, and add its partition to the transaction if needed."""
         transaction = self._latest
         assert transaction is not None, "records are accepted only in a transaction"
         if queue.producer != self._requests.producer:

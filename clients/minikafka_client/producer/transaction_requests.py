@@ -1,8 +1,8 @@
-"""The requests of a transactional producer, in both versions of the protocol.
+"""The requests of a transactional producer, in both versions of the transaction protocol.
 
-In version 1 the producer adds each partition and group to the transaction before it writes. In
-version 2 (KIP-890) the brokers do that, and every transaction ends with a new epoch. A broker tells
-the two apart by the request versions.
+In version 1, the producer adds each partition and group to the transaction before it writes. In
+version 2 (KIP-890), the brokers do that, and every transaction ends with a new epoch. A broker
+recognizes the protocol version from the API versions of the requests.
 """
 
 from __future__ import annotations
@@ -48,16 +48,19 @@ _INIT_PRODUCER_ID_AT_MOST: Final = 5
 _EPOCH_BUMP_SINCE: Final = 3
 _MEMBER_FENCING_SINCE: Final = 3
 _ADD_PARTITIONS_AT_MOST: Final = 3
-"""Later versions are for brokers."""
+"""Later versions of AddPartitionsToTxn are only for requests between brokers."""
 _FIRST_BACKOFF_MS: Final = 5
-"""CONCURRENT_TRANSACTIONS is routine right after a commit, and over within milliseconds."""
+"""The first backoff is short, because `CONCURRENT_TRANSACTIONS` is normal right after a commit and
+lasts only milliseconds.
+"""
 _TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
 class TransactionRequests:
-    """Owns the producer id and epoch of a transactional id. Requests raise ClientError.
+    """Sends the requests of one transactional id, and holds its producer id and epoch.
 
-    Each method makes one attempt; `retry` and `persist` repeat one.
+    Each request method makes one attempt and raises ClientError on failure. Pass such a method to
+    `retry` or `persist` to repeat it.
     """
 
     def __init__(self, cluster: Cluster, transactional_id: str, timeout_ms: int) -> None:
@@ -71,13 +74,13 @@ class TransactionRequests:
         self._has_warned = False
 
     async def retry(self, attempt: Callable[[float], Awaitable[T]], deadline: float) -> T:
-        """Repeat `attempt(deadline)` after retriable errors. Raises the others, or Timeout."""
+        """Repeat `attempt(deadline)` after retriable errors. Raise Timeout at the deadline."""
         cluster = self._cluster
         backoff = Backoff(cluster.random, _FIRST_BACKOFF_MS, cluster.config.retry_backoff_max_ms)
         return await cluster.retry(lambda: attempt(deadline), deadline, backoff)
 
     async def persist(self, attempt: Callable[[float], Awaitable[T]]) -> T:
-        """As `retry`, until the task is cancelled."""
+        """Repeat `attempt` after retriable errors without a time limit, logging each timeout."""
         while True:
             deadline = self._cluster.deadline(self._cluster.config.request_timeout_s)
             try:
@@ -86,10 +89,11 @@ class TransactionRequests:
                 logger.warning("transaction %s: still retrying: %s", self.transactional_id, error)
 
     async def init_producer_id(self, deadline: float, *, may_be_fenced: bool = False) -> None:
-        """Get a new epoch. The first call fences earlier producers with this transactional id.
+        """Obtain a new epoch. The first call fences earlier producers with this transactional id.
 
-        Later calls present the current epoch (KIP-360), so they cannot fence a successor. Before
-        Kafka 2.5 that is not possible, so a producer that `may_be_fenced` raises ProducerFenced.
+        Later calls send the current epoch (KIP-360), so they cannot fence a newer producer. Brokers
+        before Kafka 2.5 do not support this, so with `may_be_fenced` the call raises ProducerFenced
+        instead.
         """
         channel = await self._cluster.channel(None, self._cluster.remaining(deadline))
 
@@ -117,16 +121,16 @@ class TransactionRequests:
 
     @property
     def produce_at_most(self) -> int:
-        """The highest version of Produce that this version of transactions uses."""
+        """The highest version of Produce for the transaction protocol in use."""
         return 12 if self.is_v2 else 11
 
     @property
     def _commit_at_most(self) -> int:
-        """The same for EndTxn and TxnOffsetCommit."""
+        """The highest version of EndTxn and TxnOffsetCommit for the transaction protocol in use."""
         return 5 if self.is_v2 else 4
 
     async def add_partitions(self, partitions: Iterable[tuple[str, int]], deadline: float) -> None:
-        """AddPartitionsToTxn, for version 1."""
+        """Send AddPartitionsToTxn, which only version 1 of the protocol needs."""
         topics = by_topic(partitions)
         request = AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self.transactional_id,
@@ -152,7 +156,10 @@ class TransactionRequests:
         offsets: Mapping[TopicPartition, tuple[int, int]],
         deadline: float,
     ) -> None:
-        """Stage (offset, leader epoch) pairs; the group refuses a former member's (KIP-447)."""
+        """Add (offset, leader epoch) pairs to the transaction with TxnOffsetCommit.
+
+        The group coordinator rejects the offsets if the consumer is no longer a member (KIP-447).
+        """
         if not self.is_v2:
             await self._add_group(producer, group.group_id, deadline)
 
@@ -202,7 +209,7 @@ class TransactionRequests:
         self._coordinator.check(response.error_code)
 
     async def end(self, deadline: float, *, commit: bool) -> None:
-        """EndTxn; in version 2 the producer has a new epoch afterwards."""
+        """Send EndTxn. In version 2 of the protocol, the response carries a new epoch."""
         request = EndTxnRequest(
             transactional_id=self.transactional_id,
             producer_id=self.producer.producer_id,

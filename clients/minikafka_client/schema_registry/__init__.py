@@ -1,6 +1,7 @@
 """A client for Confluent's Schema Registry API. See docs/client/serializers.md.
 
-The serializers are in the modules `avro`, `protobuf` and `json_schema`, each with its own extra.
+The serializers are in the modules `avro`, `protobuf` and `json_schema`. Each module needs an
+optional extra to be installed.
 """
 
 from minikafka_client.schema_registry.client import SchemaRegistry

@@ -1,6 +1,6 @@
-"""Avro with a schema registry, compatible with Confluent's serializers.
+"""Avro serializers that use a schema registry and are compatible with Confluent's.
 
-They write Avro's binary encoding, except that a schema of type `bytes` goes without its length.
+They use Avro's binary encoding, except that a top-level `bytes` value has no length prefix.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -27,7 +27,21 @@ with requires_extra("avro"):
 
 
 class AvroSerializer(DocumentSerializer[T]):
-    """Writes what fastavro takes, or what `to_dict` turns into that."""
+    """Serializes keys or values as Avro, prefixed with their schema id.
+
+    Args:
+        registry: The registry in which the schema is registered or looked up.
+        schema: The Avro schema, as JSON text, parsed JSON, or a `Schema` with references. It may be
+            omitted with `use_latest_version=True`.
+        to_dict: A function that converts the application's object to the dicts, lists and scalars
+            that the schema describes.
+        validate: Whether to check each value against the schema and choose the union branch that
+            loses the least information. Without it, fastavro may silently coerce values.
+        **options: The registration options in `SerializerOptions`.
+
+    Raises:
+        ConfigError: The schema is missing or invalid, or the options are invalid.
+    """
 
     _schema_type = "AVRO"
 
@@ -51,10 +65,20 @@ class AvroSerializer(DocumentSerializer[T]):
 
 
 class AvroDeserializer(RegistryDeserializer[T]):
-    """Reads each record with its writer's schema, resolved to `reader_schema` if one is given.
+    """Deserializes Avro keys or values with the schema that each was written with.
 
-    With `validate`, bytes behind the value are an error: they betray a wrong schema. With
-    `return_record_name`, a record in a union comes as (full name, record).
+    Args:
+        registry: The registry from which the writers' schemas are fetched.
+        reader_schema: The schema to convert every value to, by Avro's schema resolution. By default
+            each value keeps the form of its writer's schema.
+        from_dict: A function that converts the decoded value to the application's object.
+        validate: Whether to reject bytes after the end of the value, which indicate a wrong schema.
+        return_record_name: Whether to return a record in a union as `(full name, record)`.
+        subject_name_strategy: The strategy that names the topic's subject, from which the registry
+            determines the context of a schema id.
+
+    Raises:
+        ConfigError: `reader_schema` is not JSON.
     """
 
     _schema_type = "AVRO"
@@ -76,7 +100,16 @@ class AvroDeserializer(RegistryDeserializer[T]):
         self._return_record_name = return_record_name
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
-        """Also resolves the reader's schema, once. Raises ConfigError if that is not valid."""
+        """Fetch the schemas that the payloads need. The first call also resolves `reader_schema`.
+
+        Args:
+            payloads: The keys or values that will be deserialized.
+            context: Their topic and field.
+
+        Raises:
+            ConfigError: `reader_schema` is not a valid Avro schema.
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         if self._reader is None and (schema := self._reader_schema) is not None:
             resolve = partial(self._registry.with_references, schema, self._subject(context))
             references = (await self._registry.lag.wait_out(resolve)).references
@@ -107,13 +140,24 @@ class AvroDeserializer(RegistryDeserializer[T]):
 
 
 def parse_with_references(schema: Schema, references: Mapping[str, Schema]) -> Any:
-    """The schema for fastavro. `references` are in the order of their dependencies."""
+    """Parse an Avro schema and the schemas that it refers to.
+
+    Args:
+        schema: The schema to parse.
+        references: The referenced schemas by name, each after its own dependencies.
+
+    Returns:
+        The parsed schema in the form that fastavro accepts.
+    """
     root = parse(ResolvedSchema(schema, references))
     return parse_schema(declaration(root, set(), is_bare=False), _ignore_default_error=True)
 
 
 def _as_record(node: Any) -> Any:
-    """The same encoding as a record's only field: fastavro parses all else anew for each value."""
+    """Wrap a schema in a record with one field, which has the same encoding.
+
+    fastavro caches only parsed records, and would parse any other schema again for each value.
+    """
     record = {"type": "record", "name": "_Payload", "fields": [{"name": "value", "type": node}]}
-    # fastavro refuses defaults that are valid, and old schemas have some that are not.
+    # fastavro rejects some valid defaults, and old schemas contain invalid ones.
     return parse_schema(record, _ignore_default_error=True)

@@ -1,6 +1,6 @@
-"""Checks of what fastavro believes of a payload: a union's index, an array's count, the depth.
+"""Checks the union indexes, array sizes and nesting depth that fastavro reads unchecked.
 
-They become part of the schema by which it reads, and only where a payload could abuse it.
+The checks are inserted into the reading schema, and only where a malicious payload could do harm.
 """
 
 from typing import Any, Final
@@ -8,41 +8,46 @@ from typing import Any, Final
 from minikafka_client.schema_registry.avro_types import AvroType
 
 EMPTY_ITEMS_MAX: Final = 100_000
-"""Of one payload. Other items cannot be more than its bytes."""
+"""The limit on zero-byte array items in one payload. The payload's size bounds all other items."""
 DEPTH_MAX: Final = 1_000
-"""Of a type within itself. fastavro recurses in C, where a full stack ends the process."""
+"""The nesting limit of a recursive type. fastavro recurses in C, where a stack overflow would crash
+the process.
+"""
 
 
 class Limits:
-    """What the payload that is being read has used up. Its methods are conversions."""
+    """Counts the nesting depth and the zero-byte array items of the payload being read.
+
+    fastavro calls the methods as conversions of logical types.
+    """
 
     def __init__(self) -> None:
         self.reset()
 
     def reset(self) -> None:
-        """A payload begins."""
+        """Reset the counters before a new payload is read."""
         self._empty_items = self._depth = 0
 
     def count_empty_item(self, _: None) -> None:
-        """An array's item begins that takes no bytes. Raises ValueError."""
+        """Count a zero-byte array item, and raise ValueError above the limit."""
         self._empty_items += 1
         if self._empty_items > EMPTY_ITEMS_MAX:
             raise ValueError(f"more than {EMPTY_ITEMS_MAX} array items that take no bytes")
 
     def descend(self, _: None) -> None:
-        """A record begins within one of its own type. Raises ValueError."""
+        """Enter a recursively nested record, and raise ValueError above the depth limit."""
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise ValueError(f"records are nested more than {DEPTH_MAX} deep")
 
     def ascend(self, wrapper: dict[str, Any]) -> Any:
-        """That record, which is the wrapper's `value`, has ended."""
+        """Leave a recursively nested record, and return the record from its wrapper."""
         self._depth -= 1
         return wrapper["value"]
 
 
 def takes_no_bytes(of: AvroType) -> bool:
-    """Whether the type is null, a fixed of size 0, or a record of nothing else."""
+    """Return whether the type is null, a fixed of size 0, or a record of only such types."""
     waiting, seen = [of], {of}
     while waiting:
         each = waiting.pop()
@@ -57,10 +62,10 @@ def takes_no_bytes(of: AvroType) -> bool:
 
 
 class _Branches(list[Any]):
-    """A union. A plain list would count a negative index from its end."""
+    """The branches of a union. Unlike a plain list, this rejects negative indexes."""
 
     def __len__(self) -> int:
-        return 0  # Cython adds this to a negative index before it asks for the item
+        return 0  # Cython adds the length to a negative index before it calls `__getitem__`.
 
     def __getitem__(self, index: Any) -> Any:
         if not 0 <= index < list.__len__(self):
@@ -69,9 +74,10 @@ class _Branches(list[Any]):
 
 
 def with_checked_unions(node: Any) -> Any:
-    """Changes a schema in place, after fastavro has parsed it: that makes plain lists.
+    """Replace the unions in a parsed schema with `_Branches`, modifying the schema in place.
 
-    fastavro's table of named types shares their fields with the schema, and so changes too.
+    This must run after fastavro's parser, which creates plain lists. fastavro's table of named
+    types shares its fields with the schema, so the table is updated too.
     """
     if isinstance(node, list):
         return _Branches(map(with_checked_unions, node))

@@ -1,6 +1,7 @@
-"""Avro's logical types: fastavro's conversions, kept from rounding or refusing what is valid.
+"""Wraps fastavro's logical type conversions so that they never round or reject valid values.
 
-Those that an application has added to fastavro's `LOGICAL_READERS` and `LOGICAL_WRITERS` apply too.
+Conversions that an application has added to fastavro's `LOGICAL_READERS` and `LOGICAL_WRITERS`
+apply too.
 """
 
 import struct
@@ -19,13 +20,19 @@ with requires_extra("avro"):
 Convert: TypeAlias = Callable[[Any], Any]
 
 _DURATION: Final = struct.Struct("<III")
-"""Months, days and milliseconds."""
+"""The layout of an Avro duration: months, days and milliseconds."""
 _NARROWER_IN_PYTHON: Final = ("date", "time", "local-timestamp", "uuid")
-"""Prefixes. Python's years end with 9999, while databases write "infinity" as the largest long."""
+"""The name prefixes of the logical types that Python cannot always represent. For example, Python's
+years end at 9999, but databases write "infinity" as the largest long.
+"""
 
 
 def to_underlying(of: AvroType) -> Convert | None:
-    """From a Python object to the underlying type; other values pass. None without logical type."""
+    """Return the conversion from a Python object to the underlying Avro type, or None.
+
+    None means that the type has no known logical type. The conversion leaves other values
+    unchanged.
+    """
     name, attributes = of.logical_type, dict(of.attributes)
     if (of.kind, name, attributes.get("size")) == ("fixed", "duration", _DURATION.size):
         return _pack_duration
@@ -38,17 +45,21 @@ def to_underlying(of: AvroType) -> Convert | None:
 
 
 def from_underlying(of: AvroType) -> Convert | None:
-    """The reverse. A value that the Python type cannot hold stays of the underlying type."""
+    """Return the conversion from the underlying Avro type to a Python object, or None.
+
+    The conversion returns a value unchanged if the Python type cannot represent it.
+    """
     name, attributes = of.logical_type, dict(of.attributes)
     read = LOGICAL_READERS.get(f"{of.kind}-{name}")
     if name is None or read is None:
         return None
     if name == "decimal":
-        attributes["precision"] = MAX_PREC  # else more digits than declared would be rounded
+        # Otherwise a value with more digits than declared would be rounded.
+        attributes["precision"] = MAX_PREC
 
     def convert(value: Any) -> Any:
         if name == "duration" and (len(value) != _DURATION.size or any(value[:4])):
-            return value  # a month has no length in days
+            return value  # A number of months cannot be converted to days.
         try:
             return read(value, attributes, None)
         except (OverflowError, ValueError):
@@ -68,7 +79,8 @@ def _rescaled(value: Any, attributes: dict[str, Any]) -> Any:
     if not value.is_finite():
         raise ValueError(refusal)
     try:
-        return exact.plus(exact.quantize(value, Decimal((0, (1,), -scale))))  # plus: no -0
+        # `plus` turns -0 into 0.
+        return exact.plus(exact.quantize(value, Decimal((0, (1,), -scale))))
     except DecimalException:
         raise ValueError(refusal) from None
 

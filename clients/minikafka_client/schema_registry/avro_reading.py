@@ -1,9 +1,11 @@
-"""Resolves a writer's Avro type to a reader's (Avro 1.12, "Schema Resolution"), once for a pair.
+"""Resolves a writer's Avro schema against a reader's (Avro 1.12, "Schema Resolution").
 
-The result is a schema with the writer's encoding, by which fastavro reads, and with conversions
-that it calls as logical types. Its own resolution takes the first branch of a union that is
-possible, where Java takes the same type first: a long becomes a double, and `v2.Event` a
-`v1.Event`. It also leaves the defaults of logical types unconverted.
+The resolution is computed once per pair of schemas. The result is a schema with the writer's
+encoding, plus conversions that fastavro calls as logical types.
+
+fastavro's own resolution is not used, because it picks the first possible branch of a union where
+Java prefers the identical type. It would turn a long into a double, or `v2.Event` into `v1.Event`.
+It also leaves the defaults of logical types unconverted.
 """
 
 from collections.abc import Callable, Mapping
@@ -39,7 +41,7 @@ _PROMOTIONS: Final[Mapping[tuple[str, str], Convert | None]] = {
 }
 _KINDS: Final = (*PRIMITIVES, *NAMED, "array", "map")
 _CONVERTED: Final = "minikafka.converted"
-"""A logical type whose declaration carries its conversion. Only the schemas made here have it."""
+"""A private logical type whose declaration contains its conversion function."""
 
 
 def _convert(value: Any, declaration: Any, _: object) -> Any:
@@ -50,7 +52,7 @@ LOGICAL_READERS.update({f"{kind}-{_CONVERTED}": _convert for kind in _KINDS})
 
 
 class Resolution:
-    """Makes the schema for one pair, and knows the named types that it has declared in it."""
+    """Builds the reading schema for one pair of schemas, and tracks its named types."""
 
     def __init__(self, *, return_record_name: bool) -> None:
         self._return_record_name = return_record_name
@@ -60,7 +62,11 @@ class Resolution:
         self.limits = Limits()
 
     def of(self, writer: AvroType, reader: AvroType) -> Any:
-        """What does not match raises ValueError when it is read: a branch may never be."""
+        """Return the schema that reads the `writer` type as the `reader` type.
+
+        A mismatch raises ValueError only when such a value is read, because a union branch may
+        never occur.
+        """
         if writer.kind == "union":
             return [self.of(branch, reader) for branch in writer.members]
         matched = _best_match(writer, reader.members if reader.kind == "union" else [reader])
@@ -80,7 +86,7 @@ class Resolution:
         return _converted(node, resolve, _logical(writer, matched), tag)
 
     def _recursion(self, name: str) -> Any:
-        """The encoding of a record within itself, with a count of the depth around it."""
+        """Return a reference to an enclosing record, wrapped to count the nesting depth."""
         return self._wrapped(name, self.limits.descend, self.limits.ascend)
 
     def _wrapped(self, node: Any, before: Convert, after: Convert) -> Any:
@@ -95,7 +101,7 @@ class Resolution:
         return self._return_record_name and reader.kind == "union" and branch.kind == "record"
 
     def _complete(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
-        """Adds what the writer's encoding needs; returns the conversion to the reader's type."""
+        """Complete `node` for the writer's encoding, and return the conversion for the reader."""
         match writer.kind:
             case "record":
                 return self._record(node, writer, reader)
@@ -141,7 +147,7 @@ class Resolution:
         return lambda: self._as_read(field.type, field.default())
 
     def _as_read(self, of: AvroType, value: Any) -> Any:
-        """A default as if it had been in the record."""
+        """Convert a default value to the form that it would have if it had been read."""
         match of.kind:
             case "union":
                 branch = next(each for each in of.members if each.name == value[0])
@@ -162,8 +168,10 @@ class Resolution:
 
 
 def _best_match(writer: AvroType, candidates: list[AvroType]) -> AvroType | None:
-    """The same type, else one with the writer's name as an alias or without its namespace, else
-    the first to which the writer's can be promoted.
+    """Return the reader's type that best matches the writer's type, or None.
+
+    The same type is preferred, then a type that matches by alias or unqualified name, and then the
+    first type to which the writer's type can be promoted.
     """
     same_kind = [each for each in candidates if each.kind == writer.kind]
     if writer.kind == "fixed":
@@ -189,7 +197,7 @@ def _unqualified(name: str) -> str:
 
 
 def _logical(writer: AvroType, reader: AvroType) -> Convert | None:
-    """The writer's comes first: it tells the unit or scale of what was written."""
+    """Return the logical type conversion, preferring the writer's, which has the right unit."""
     keeps_its_form = _PROMOTIONS.get((writer.kind, reader.kind)) is None
     return (from_underlying(writer) if keeps_its_form else None) or from_underlying(reader)
 

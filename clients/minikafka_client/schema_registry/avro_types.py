@@ -1,7 +1,7 @@
-"""An Avro schema and its references as one graph of types (Avro 1.12, "Schema Declaration").
+"""Parses an Avro schema and its references into a graph of types (Avro 1.12).
 
-This takes what the specification and Java's parser take, which is more than fastavro's does: a
-logical type that is not valid is ignored, and a default is looked at only when it is needed.
+The parser accepts what the specification and Java's parser accept, which is more than fastavro
+does. An invalid logical type is ignored, and a default is validated only when it is used.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ NAMED: Final = ("record", "enum", "fixed")
 
 @dataclass(eq=False)
 class AvroType:
-    """A type. Each named one exists once, so a recursive schema is a cycle."""
+    """An Avro type. Each named type has one instance, so a recursive schema forms a cycle."""
 
     kind: str
-    """A primitive's name, or record, enum, fixed, array, map or union."""
+    """The name of a primitive type, or one of record, enum, fixed, array, map and union."""
     name: str
-    """The full name, else the kind: what a branch of a union is called."""
+    """The full name of a named type, otherwise the kind. It identifies a branch of a union."""
     attributes: Mapping[str, Any] = field(default_factory=dict)
-    """Its declaration in JSON."""
+    """The type's JSON declaration."""
     members: list[AvroType] = field(default_factory=list)
     """The branches of a union, or the one type of an array's items or a map's values."""
     fields: list[Field] = field(default_factory=list)
 
     @property
     def logical_type(self) -> str | None:
-        """None if there is none, or for a decimal whose precision or scale cannot be."""
+        """The name of the logical type, or None if it is absent or is an invalid decimal."""
         name = self.attributes.get("logicalType")
         if not isinstance(name, str) or (name == "decimal" and not self._is_valid_decimal()):
             return None
@@ -58,13 +58,13 @@ class Field:
 
     @property
     def names(self) -> list[str]:
-        """Its name, then its aliases."""
+        """The field's name, followed by its aliases."""
         return [self.name, *self.attributes.get("aliases", ())]
 
     def default(self) -> Any:
-        """The default in underlying types, a union's as (branch name, value).
+        """Return the default value in underlying types, or as (branch name, value) for a union.
 
-        Raises ValueError if there is none, or none of the field's type.
+        Raise ValueError if there is no default or if it does not match the field's type.
         """
         if "default" not in self.attributes:
             raise ValueError(f"no value and no default for {self.name}")
@@ -72,7 +72,10 @@ class Field:
 
 
 def parse(resolved: ResolvedSchema) -> AvroType:
-    """Raises ValueError, or KeyError and TypeError for a declaration that lacks its form."""
+    """Parse a schema with its references and return its root type.
+
+    Raise ValueError, KeyError or TypeError if a declaration is malformed.
+    """
     named: dict[str, AvroType] = {}
     for each in resolved.references.values():
         _parse(json.loads(each.text), "", named, set())
@@ -80,14 +83,18 @@ def parse(resolved: ResolvedSchema) -> AvroType:
 
 
 def full_name(declaration: Mapping[str, Any], enclosing_namespace: str) -> str:
-    """The name of a record, enum or fixed with its namespace."""
+    """Return the name of a record, enum or fixed type, including its namespace."""
     name, namespace = str(declaration["name"]), declaration.get("namespace")
     namespace = enclosing_namespace if namespace is None else namespace
     return f"{namespace}.{name}" if namespace and "." not in name else name.removeprefix(".")
 
 
 def _parse(node: Any, namespace: str, named: dict[str, AvroType], declared: set[str]) -> AvroType:
-    """`declared` are the names of this document; references may each repeat a shared type."""
+    """Parse one node of a schema document.
+
+    `declared` holds only this document's names, because several references may declare the same
+    type.
+    """
     if isinstance(node, list):
         branches = [_parse(each, namespace, named, declared) for each in node]
         return AvroType("union", "union", members=branches)
@@ -123,7 +130,7 @@ def _from_json(of: AvroType, value: Any) -> Any:
         case "int" | "long", int() if not isinstance(value, bool):
             return value
         case "float" | "double", int() | float() | str() if not isinstance(value, bool):
-            return float(value)  # a string is "NaN" or "Infinity"
+            return float(value)  # A string default is "NaN" or "Infinity".
         case "enum", str() if value in of.attributes["symbols"]:
             return value
         case "bytes" | "fixed", str() if len(value) == of.attributes.get("size", len(value)):

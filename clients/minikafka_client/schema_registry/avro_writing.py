@@ -1,8 +1,8 @@
-"""Checks a value against an Avro type and chooses the branches of its unions; fastavro writes it.
+"""Validates a value against an Avro type and chooses union branches before fastavro writes it.
 
-fastavro's writer alone stores 1.9 as the long 1 and any object as a boolean, its validator refuses
-values that are right, and of a union's branches it takes the first that is possible, even if that
-drops the time of a datetime or the fields of a nested record.
+fastavro's writer would store 1.9 as the long 1 and any object as a boolean, and its validator
+rejects some valid values. It also picks the first possible branch of a union, even if that drops
+the time of a datetime or the fields of a nested record.
 """
 
 import array
@@ -17,8 +17,10 @@ from minikafka_client.schema_registry.avro_logical import to_underlying
 from minikafka_client.schema_registry.avro_types import NAMED, AvroType, Field
 
 Check: TypeAlias = Callable[[Any, list[int]], Any]
-"""Returns the value in underlying types, a union's as (branch name, value), or raises ValueError.
-Adds to the list how a reader's value would differ; a union takes the branch with the least sum."""
+"""A function that validates a value and returns it in underlying types, or as (branch name, value)
+for a union. It raises ValueError for an invalid value. It appends a penalty to the list for each
+way in which the stored value would differ, and a union chooses the branch with the smallest total.
+"""
 
 _CHANGED: Final = 1
 _LOST: Final = 1 << 20
@@ -27,7 +29,10 @@ _BYTES: Final = (bytes, bytearray, memoryview)
 
 
 def declaration(of: AvroType, declared: set[str], *, is_bare: bool) -> Any:
-    """The type in JSON for fastavro. A bare one, for checked values, has no logical types."""
+    """Return the type's JSON declaration for fastavro.
+
+    With `is_bare`, logical types are omitted, because validated values are already converted.
+    """
     if of.kind == "union":
         return [declaration(each, declared, is_bare=is_bare) for each in of.members]
     if of.name in declared:
@@ -51,15 +56,15 @@ def declaration(of: AvroType, declared: set[str], *, is_bare: bool) -> Any:
 
 
 class Checks:
-    """Compiles a check for each type of one schema."""
+    """Compiles and caches a validation function for each type of one schema."""
 
     def __init__(self) -> None:
         self._compiled: dict[AvroType, Check] = {}
 
     def of(self, kind: AvroType) -> Check:
-        """The check for values of this type."""
+        """Return the validation function for values of this type."""
         if kind not in self._compiled:
-            # For a record that contains itself, until its check exists.
+            # This placeholder lets a recursive record refer to its own check before it is compiled.
             self._compiled[kind] = lambda value, losses: self._compiled[kind](value, losses)
             self._compiled[kind] = _with_logical_type(kind, self._underlying(kind))
         return self._compiled[kind]
@@ -108,7 +113,8 @@ class Checks:
     def _union(self, of: AvroType) -> Check:
         branches = {each.name: self.of(each) for each in of.members}
         others = [(name, check) for name, check in branches.items() if name != "null"]
-        others.sort(key=lambda branch: branch[0] == "float")  # Python's floats are doubles
+        # Try `float` last, because Python's floats have double precision.
+        others.sort(key=lambda branch: branch[0] == "float")
 
         def check(value: Any, losses: list[int]) -> Any:
             if value is None and "null" in branches:
@@ -137,7 +143,7 @@ class Checks:
 
 
 def _absent(field: Field, check: Check, record: Mapping[str, Any], losses: list[int]) -> Any:
-    """A field that a record does not have under its name: by an alias, the default, or null."""
+    """Return the value of a missing field, taken from an alias, the default, or null."""
     losses.append(_CHANGED)
     for alias in field.names:
         if alias in record:

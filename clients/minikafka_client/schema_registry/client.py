@@ -1,4 +1,4 @@
-"""The Schema Registry client. Answers are cached, and callers share a request under way."""
+"""The Schema Registry client, which caches responses and merges identical requests."""
 
 from __future__ import annotations
 
@@ -29,23 +29,38 @@ T = TypeVar("T")
 logger = logging.getLogger("minikafka_client")
 
 _SUBJECTS_CACHED_S: Final = 60.0
-"""An id keeps its schema for good. A subject can be deleted, and its versions counted anew."""
+"""How long lookups by subject are cached. A subject can be deleted and its versions renumbered,
+whereas an id always refers to the same schema.
+"""
 
 _Request = tuple[str, str, str | None]
-"""(method, path, body)."""
+"""The method, path and body of an HTTP request."""
 
 
 class SchemaRegistry:
-    """A registry at one or more URLs, which any number of serializers may share.
+    """A client for a schema registry, which any number of serializers may share.
 
-    Each request is retried for at most `timeout_ms`, and raises SchemaRegistryError. There is
-    nothing to start; `close` or `async with` cancels the requests that are still under way.
+    The client needs no start. `close`, or leaving `async with`, cancels the requests in progress.
 
-    Serializers ask through the public methods, so a subclass may answer from elsewhere. Its
-    `get_schema` and `resolve_references` need not take a subject.
+    Serializers use only the public methods, so a subclass can serve schemas from another source.
+    Its `get_schema` and `resolve_references` may omit the `subject` parameter.
+
+    Args:
+        urls: The registry's base URLs, as a list or a comma-separated string. A failed request
+            moves on to the next URL.
+        basic_auth: The `(user, password)` for HTTP basic authentication.
+        bearer_token: A token, or a function that returns one, for bearer authentication.
+        headers: Additional HTTP headers for every request.
+        timeout_ms: The time limit for one request, including its retries.
+        max_lag_ms: How long serializers retry after "not found", because a registry node may not
+            have replicated a new schema yet.
+        **tls: The options in `TlsOptions`, which apply to `https` URLs.
+
+    Raises:
+        ConfigError: A URL or an option is invalid, or both kinds of authentication are given.
     """
 
-    # For a subclass that does not call `__init__`.
+    # These class attributes serve a subclass that does not call `__init__`.
     lag = LagAllowance(0, 1)
     _found_under: Mapping[tuple[int | UUID, str | None], str | None] = MappingProxyType({})
 
@@ -70,7 +85,7 @@ class SchemaRegistry:
         self.lag = LagAllowance(max_lag_ms / 1000, self._transport.address_count)
         self._lifetime = Lifetime()
         self._results: dict[_Request, tuple[float, Any]] = {}
-        """(expiry in the loop's time, result)."""
+        """The cached results, each with the loop time at which it expires."""
         self._pending: dict[_Request, asyncio.Task[Any]] = {}
 
     async def __aenter__(self) -> Self:
@@ -80,14 +95,24 @@ class SchemaRegistry:
         await self.close()
 
     async def close(self) -> None:
-        """Cancel all requests; their callers get Closed."""
+        """Cancel all requests in progress. Their callers receive Closed."""
         self._lifetime.closed = True
         await self._lifetime.scope.close()
 
     async def register(self, subject: str, schema: Schema, *, normalize: bool = False) -> int:
-        """Add the schema to the subject unless it is there, and return its id.
+        """Register a schema under a subject, unless it is already registered there.
 
-        An incompatible schema is refused with status 409, an invalid one with 422.
+        Args:
+            subject: The name of the subject.
+            schema: The schema to register.
+            normalize: Whether the registry should normalize the schema first.
+
+        Returns:
+            The schema's id.
+
+        Raises:
+            SchemaRegistryError: The request failed. The status is 409 for an incompatible schema
+                and 422 for an invalid one.
         """
         path = f"{_subject_path(subject)}/versions{_query(normalize)}"
         return int(await self._cached(_post(path, schema), itemgetter("id")))
@@ -95,12 +120,35 @@ class SchemaRegistry:
     async def lookup(
         self, subject: str, schema: Schema, *, normalize: bool = False
     ) -> RegisteredSchema:
-        """The version of the subject that has this schema; status 404 if there is none."""
+        """Find the version of a subject that has the given schema.
+
+        Args:
+            subject: The name of the subject.
+            schema: The schema to look for.
+            normalize: Whether the registry should normalize the schema before comparing.
+
+        Returns:
+            The matching version, with its schema id.
+
+        Raises:
+            SchemaRegistryError: The request failed. The status is 404 if no version matches.
+        """
         path = _subject_path(subject) + _query(normalize)
         return await self._cached(_post(path, schema), _read_version)
 
     async def get_schema(self, schema_id: int | UUID, subject: str | None = None) -> Schema:
-        """The schema with this id or GUID. The registry finds an id's context by `subject`."""
+        """Fetch a schema by id. The result is cached permanently.
+
+        Args:
+            schema_id: The numeric id or the GUID of the schema.
+            subject: A subject from which the registry determines the context of a numeric id.
+
+        Returns:
+            The schema, without the schemas that it refers to.
+
+        Raises:
+            SchemaRegistryError: The request failed. The status is 404 if the id is unknown.
+        """
         if isinstance(schema_id, UUID):
             path = f"/schemas/guids/{schema_id}"
         else:
@@ -112,20 +160,55 @@ class SchemaRegistry:
         return schema
 
     async def resolve(self, schema_id: int | UUID, subject: str | None = None) -> ResolvedSchema:
-        """As `get_schema`, with the references from the context in which it was found."""
+        """Fetch a schema by id, together with all schemas that it refers to.
+
+        Args:
+            schema_id: The numeric id or the GUID of the schema.
+            subject: A subject from which the registry determines the context of a numeric id.
+
+        Returns:
+            The schema and its references, taken from the context in which the schema was found.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         schema = await _with_subject(self.get_schema, schema_id, subject)
         return await self.with_references(
             schema, self._found_under.get((schema_id, subject), subject)
         )
 
     async def with_references(self, schema: Schema, subject: str | None = None) -> ResolvedSchema:
-        """The schema together with what `resolve_references` finds for it."""
+        """Fetch the schemas that a schema refers to, and bundle them with it.
+
+        Args:
+            schema: The referring schema.
+            subject: A subject in whose context the references are looked up.
+
+        Returns:
+            The schema together with the result of `resolve_references`.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         return ResolvedSchema(schema, await _with_subject(self.resolve_references, schema, subject))
 
     async def get_version(
         self, subject: str, version: int | Literal["latest"] = "latest"
     ) -> RegisteredSchema:
-        """A version of a subject. The latest one is not cached."""
+        """Fetch one version of a subject.
+
+        Args:
+            subject: The name of the subject.
+            version: The version number, or `"latest"`. A numbered version is cached for a minute,
+                and the latest version is never cached.
+
+        Returns:
+            The version with its schema and schema id.
+
+        Raises:
+            SchemaRegistryError: The request failed. The status is 404 if the subject or the version
+                does not exist.
+        """
         send = self._send if version in ("latest", -1) else self._cached
         path = f"{_subject_path(subject)}/versions/{version}"
         return await send(("GET", path, None), _read_version)
@@ -133,11 +216,21 @@ class SchemaRegistry:
     async def resolve_references(
         self, schema: Schema, subject: str | None = None
     ) -> dict[str, Schema]:
-        """All schemas that this one needs, by reference name, each after those that it needs.
+        """Fetch all schemas that a schema refers to, directly or indirectly.
 
-        They are sought in the context of `subject`, among soft-deleted versions too. Of two with
-        one name the first counts, as in Java. Nothing is cached: after a hard delete, the same
-        subject and version may stand for another schema.
+        Soft-deleted versions are found too. If two references have the same name, the first is
+        used, as in Java. Nothing is cached, because after a hard delete the same subject and
+        version may refer to another schema.
+
+        Args:
+            schema: The referring schema.
+            subject: A subject in whose context the references are looked up.
+
+        Returns:
+            The schemas by reference name, each after its own dependencies.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
         """
         resolved: dict[str, Schema] = {}
         seen: set[str] = set()
@@ -155,30 +248,68 @@ class SchemaRegistry:
         return resolved
 
     async def list_subjects(self) -> list[str]:
-        """The names of all subjects."""
+        """Return the sorted names of all subjects.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         return await self._send(("GET", "/subjects", None), sorted)
 
     async def list_versions(self, subject: str) -> list[int]:
-        """The version numbers of a subject."""
+        """Return the sorted version numbers of a subject.
+
+        Args:
+            subject: The name of the subject.
+
+        Raises:
+            SchemaRegistryError: The request failed. The status is 404 if the subject is unknown.
+        """
         return await self._send(("GET", f"{_subject_path(subject)}/versions", None), sorted)
 
     async def is_compatible(self, subject: str, schema: Schema) -> bool:
-        """Whether the schema may follow the subject's latest version."""
+        """Return whether a schema is compatible with the latest version of a subject.
+
+        Args:
+            subject: The name of the subject, whose compatibility level applies.
+            schema: The candidate schema.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         path = f"/compatibility{_subject_path(subject)}/versions/latest"
         return bool(await self._send(_post(path, schema), itemgetter("is_compatible")))
 
     async def set_compatibility(self, subject: str, level: str) -> None:
-        """Set a subject's compatibility level, such as BACKWARD, FULL_TRANSITIVE or NONE."""
+        """Set the compatibility level of a subject.
+
+        Args:
+            subject: The name of the subject.
+            level: A level such as `"BACKWARD"`, `"FULL_TRANSITIVE"` or `"NONE"`.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         body = json.dumps({"compatibility": level})
         await self._send(("PUT", f"/config/{quote(subject, safe='')}", body), dict)
 
     async def delete_subject(self, subject: str) -> None:
-        """Delete all versions of a subject (a soft delete)."""
+        """Soft-delete all versions of a subject, and clear this client's cache.
+
+        Args:
+            subject: The name of the subject.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         await self._send(("DELETE", _subject_path(subject), None), list)
         self._results.clear()
 
     async def _referenced(self, subject: str, version: int) -> RegisteredSchema:
-        """`get_version` caches and hides what is soft-deleted, so it is asked only if replaced."""
+        """Fetch a referenced version, even if it is soft-deleted.
+
+        `get_version` caches and hides soft-deleted versions, so it is used only if a subclass
+        overrides it.
+        """
         if getattr(self.get_version, "__func__", None) is not _GET_VERSION:
             try:
                 return await self.get_version(subject, version)
@@ -194,8 +325,10 @@ class SchemaRegistry:
     async def _cached(
         self, request: _Request, read: Callable[[Any], T], keep_s: float = _SUBJECTS_CACHED_S
     ) -> T:
-        """The request outlives a cancelled caller: a consumer that polls with a timeout shorter
-        than the registry's latency still gets its schema.
+        """Return a cached result, or send the request and cache its result for `keep_s`.
+
+        The request continues if the caller is cancelled. A consumer therefore gets its schema even
+        if it polls with a timeout that is shorter than the registry's latency.
         """
         now = asyncio.get_running_loop().time
 
@@ -245,7 +378,10 @@ def _read_version(document: Mapping[str, Any]) -> RegisteredSchema:
 
 
 def _warn_of_rules(document: Mapping[str, Any]) -> None:
-    """Confluent's serializers run these on each record, for instance to encrypt its fields."""
+    """Log a warning if the schema has data contract rules, which the SDK does not apply.
+
+    Confluent's serializers run these rules on each record, for example to encrypt its fields.
+    """
     rule_set = document.get("ruleSet") or {}
     rules = [*(rule_set.get("domainRules") or ()), *(rule_set.get("encodingRules") or ())]
     if names := [each.get("name") for each in rules if not each.get("disabled")]:

@@ -1,7 +1,8 @@
-"""Adapts a JSON Schema document to the `jsonschema` package, where that refuses what is valid.
+"""Adapts a JSON Schema document so that the `jsonschema` package accepts all valid data.
 
-It knows one spelling of each draft's URI, divides floats for `multipleOf` (19.99 is no multiple
-of 0.01 then), and takes patterns for Python's, while they are ECMA 262's.
+That package recognizes only one spelling of each draft's URI. It checks `multipleOf` with floats,
+so 19.99 is not a multiple of 0.01. It also reads patterns as Python regular expressions, although
+they follow ECMA 262.
 """
 
 import re
@@ -40,7 +41,7 @@ _CATEGORY_NAMES: Final = {
 
 
 def adapted(node: Any) -> Any:
-    """A copy of a schema. Raises ValueError for a pattern that cannot be translated."""
+    """Return an adapted copy of a schema. Raise ValueError for an untranslatable pattern."""
     if isinstance(node, list):
         return [adapted(each) for each in node]
     if not isinstance(node, dict):
@@ -64,7 +65,10 @@ def _adapted_keyword(keyword: str, value: Any) -> Any:
 
 
 class _DecimalStep(Fraction):
-    """A `multipleOf` that divides numbers as they are written. Any but a float is used with `%`."""
+    """A `multipleOf` value that divides numbers exactly, as they are written in decimal.
+
+    `jsonschema` applies `%` to any divisor that is not a float, which calls `__rmod__`.
+    """
 
     def __rmod__(self, number: Any) -> Any:
         return Fraction(repr(number)) % Fraction(self)
@@ -74,7 +78,7 @@ class _DecimalStep(Fraction):
 
 
 class _Translated(str):
-    """A pattern in Python's syntax, which error messages show as the schema has it."""
+    """A pattern in Python's syntax, whose `repr` shows the original pattern in error messages."""
 
     __slots__ = ("original",)
     original: str
@@ -108,7 +112,7 @@ def _translated(token: str, *, is_in_class: bool) -> str:
     if token.startswith(r"\c"):
         return re.escape(chr(ord(token[-1]) % 32))
     if is_in_class:
-        # Python reserves these for set operations, and warns of them.
+        # Python reserves these characters for set operations and warns about them.
         return f"\\{token}" if token[0] in "[&|~" else token
     if token.startswith(r"\k<"):
         return f"(?P={token[3:-1]})"
@@ -117,7 +121,10 @@ def _translated(token: str, *, is_in_class: bool) -> str:
 
 @cache
 def _category(name: str, *, is_negated: bool) -> str:
-    """The ranges of a general category of Unicode, as in a class; empty for any other property."""
+    """Return the code point ranges of a Unicode general category, in character class syntax.
+
+    Return an empty string for any other Unicode property.
+    """
     prefix = _CATEGORY_NAMES.get(name, name)
     runs = [run for run in _category_runs() if run[0].startswith(prefix) != is_negated]
     if len(runs) == len(_category_runs()):
@@ -127,7 +134,7 @@ def _category(name: str, *, is_negated: bool) -> str:
 
 @cache
 def _category_runs() -> list[tuple[str, int, int]]:
-    """(category, first code point, last) over all of Unicode."""
+    """Return (category, first code point, last code point) for each run of one category."""
     runs, first = [], 0
     categories = map(unicodedata.category, map(chr, range(sys.maxunicode + 1)))
     for category, members in groupby(categories):

@@ -1,4 +1,4 @@
-"""JSON Schema with a schema registry, compatible with Confluent's serializers."""
+"""JSON Schema serializers that use a schema registry and are compatible with Confluent's."""
 
 import json
 from collections.abc import Callable
@@ -24,7 +24,19 @@ with requires_extra("json-schema"):
 
 
 class JsonSchemaSerializer(DocumentSerializer[T]):
-    """Writes a document, or what `to_dict` returns, as JSON, and validates what it has written."""
+    """Serializes keys or values as JSON, prefixed with the id of their JSON schema.
+
+    Args:
+        registry: The registry in which the schema is registered or looked up.
+        schema: The JSON schema, as JSON text, parsed JSON, or a `Schema` with references. It may be
+            omitted with `use_latest_version=True`.
+        to_dict: A function that converts the application's object to a JSON document.
+        validate: Whether to validate each serialized document against the schema.
+        **options: The registration options in `SerializerOptions`.
+
+    Raises:
+        ConfigError: The schema is missing or invalid, or the options are invalid.
+    """
 
     _schema_type = "JSON"
 
@@ -43,16 +55,24 @@ class JsonSchemaSerializer(DocumentSerializer[T]):
 
         def encode(document: Any) -> bytes:
             payload = serialize_json(document)
-            parse(payload)  # as a reader sees it: tuples are arrays, and all keys strings
+            # Validate the document as a reader sees it, where tuples are arrays and all keys are
+            # strings.
+            parse(payload)
             return payload
 
         return encode
 
 
 class JsonSchemaDeserializer(RegistryDeserializer[T]):
-    """Parses each record and validates it against the schema that it was written with.
+    """Deserializes JSON keys or values that are prefixed with a schema id.
 
-    Without `validate` it needs no schema, and does not ask the registry.
+    Args:
+        registry: The registry from which the writers' schemas are fetched.
+        from_dict: A function that converts the parsed document to the application's object.
+        validate: Whether to validate each document against the schema that it was written with.
+            Without validation, the registry is never contacted.
+        subject_name_strategy: The strategy that names the topic's subject, from which the registry
+            determines the context of a schema id.
     """
 
     _schema_type = "JSON"
@@ -73,7 +93,7 @@ class JsonSchemaDeserializer(RegistryDeserializer[T]):
 
 
 def _validating_parser(writer: ResolvedSchema) -> Decode:
-    """A function that returns a valid document and raises ValueError for any other."""
+    """Return a function that parses a JSON payload and raises ValueError if it is invalid."""
     root = _document(writer.schema)
     draft = _draft(root)
     validator = draft(root, registry=_resources(writer, root, draft))
@@ -95,13 +115,16 @@ def _validating_parser(writer: ResolvedSchema) -> Decode:
 def _document(schema: Schema) -> Any:
     document = adapted(json.loads(schema.text))
     if isinstance(document, dict) and "definitions" in document:
-        # Confluent's registry lets `#/$defs/x` stand for `#/definitions/x`.
+        # Confluent's registry accepts `#/$defs/x` as a reference to `#/definitions/x`.
         document["$defs"] = document["definitions"] | document.get("$defs", {})
     return document
 
 
 def _draft(root: Any) -> Any:
-    """The one that `$schema` names, else draft 7 as in Java, unless it is valid only in draft 4."""
+    """Return the validator class for the draft that `$schema` names.
+
+    The default is draft 7, as in Java, unless the schema is valid only in draft 4.
+    """
     fits_7, fits_4 = (
         draft(draft.META_SCHEMA).is_valid for draft in (Draft7Validator, Draft4Validator)
     )
@@ -110,8 +133,10 @@ def _draft(root: Any) -> Any:
 
 
 def _resources(writer: ResolvedSchema, root: Any, draft: Any) -> Registry[Any]:
-    """The references under each URI that a `$ref` can give them: a name is relative to the name and
-    to the `$id` of the schema that has it. A registry without `retrieve` downloads nothing.
+    """Register each referenced schema under every URI that a `$ref` could use for it.
+
+    A reference's name is relative to both the name and the `$id` of the referring schema. The
+    result has no `retrieve` function, so it never downloads anything.
     """
     specification = specification_with(draft.META_SCHEMA["$schema"])
     resources = {
@@ -119,7 +144,7 @@ def _resources(writer: ResolvedSchema, root: Any, draft: Any) -> Registry[Any]:
         for name, each in writer.references.items()
     }
     uris = {name: {name} for name in resources}
-    referrers = [  # each before those that it refers to
+    referrers = [  # Each schema comes before the schemas that it refers to.
         ({""}, writer.schema, specification.create_resource(root)),
         *((uris[name], writer.references[name], resources[name]) for name in reversed(resources)),
     ]

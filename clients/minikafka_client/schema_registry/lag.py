@@ -1,7 +1,8 @@
-"""Patience with a registry node that does not have a new schema yet.
+"""Retries lookups on a registry node that has not replicated a new schema yet.
 
-Only the leader of a registry writes. The other nodes answer reads from their own copy, and say
-"not found" until that has caught up, also of what was registered through them a moment ago.
+Only the leader of a registry cluster writes. The other nodes serve reads from their own copy and
+respond with "not found" until it catches up, even for a schema that was just registered through
+them.
 """
 
 import asyncio
@@ -22,15 +23,19 @@ _VAIN_WAITS_PER_MINUTE: Final = 3
 
 
 def is_not_found(error: SchemaRegistryError) -> bool:
-    """Of a subject, version or schema. A bare 404 means a wrong URL, which is no record's fault."""
+    """Return whether the registry reported an unknown subject, version or schema.
+
+    A 404 without one of these error codes means that the URL is wrong.
+    """
     return error.error_code in _NOT_FOUND
 
 
 class LagAllowance:
-    """Repeats a question that is answered with "not found", and knows when that was in vain.
+    """Retries lookups that fail with "not found", within a budget of unsuccessful waits.
 
-    Records of another format can look like thousands of unknown ids. So that they do not stall a
-    consumer, only a few waits in a minute may be in vain; after them each node is asked once.
+    Records in another format can look like thousands of unknown schema ids. To keep them from
+    stalling a consumer, only a few waits per minute may be unsuccessful. After that, each node is
+    queried once without waiting.
     """
 
     def __init__(self, max_lag_s: float, node_count: int) -> None:
@@ -39,7 +44,11 @@ class LagAllowance:
         self._in_vain = deque([-math.inf] * _VAIN_WAITS_PER_MINUTE, _VAIN_WAITS_PER_MINUTE)
 
     async def wait_out(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
-        """What `ask` returns, or its last SchemaRegistryError. Only new questions are waited on."""
+        """Return the result of `ask()`, retrying after "not found" for up to the maximum lag.
+
+        Unless `is_new` is set, each node is queried once without waiting. If all attempts fail, the
+        last SchemaRegistryError is raised.
+        """
         now = asyncio.get_running_loop().time
         waits = is_new and now() - self._in_vain[0] > 60
         deadline = now() + (self._max_lag_s if waits else 0)

@@ -1,8 +1,11 @@
-"""The path to a message type in a `.proto` file, with which a Protobuf payload begins.
+"""Reads and writes the message indexes that identify the type of a Protobuf payload.
 
-It is a count and that many indexes, all zigzag varints; a lone 0 stands for the first message. The
-indexes count in the file as the registry has it. That may differ from a generated class's: it can
-be another version, and as text it has no nested types for its maps, which protoc adds.
+The indexes are the path to a message type in its `.proto` file. They are encoded as a count
+followed by that many indexes, all as zigzag varints. A single 0 means the first message.
+
+The indexes refer to the file as the registry stores it, which may differ from the file of a
+generated class. The registry may hold another version, and a file in text form lacks the nested
+types that protoc adds for maps.
 """
 
 import re
@@ -27,23 +30,23 @@ _BASE64: Final = re.compile(r"[A-Za-z0-9+/]+=*")
 
 
 class Outline(NamedTuple):
-    """The message types of a file by their indexes, named without the package: `Order.Line`."""
+    """The package of a `.proto` file, and its message names such as `Order.Line` by index path."""
 
     package: str
     names: dict[Indexes, str]
 
     def full_name(self, indexes: Indexes) -> str:
-        """Raises KeyError."""
+        """Return a message's name with its package. Raise KeyError for unknown indexes."""
         return f"{self.package}.{self.names[indexes]}".removeprefix(".")
 
 
 def write_indexes(indexes: Indexes) -> bytes:
-    """What follows the schema id."""
+    """Encode the message indexes, which follow the schema id in a payload."""
     return b"\0" if indexes == (0,) else b"".join(map(varint, (len(indexes), *indexes)))
 
 
 def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
-    """(indexes, message). Raises ValueError."""
+    """Split a payload into its message indexes and its message. Raise ValueError if malformed."""
     refusal = "no message indexes: not written by a Protobuf serializer"
     indexes = []
     try:
@@ -59,9 +62,9 @@ def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
 
 
 def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
-    """Of `.proto` text or a descriptor in base64. Raises ValueError.
+    """Return the outline of `.proto` text or of a base64 descriptor, or raise ValueError.
 
-    A file that only passes another one on (`import public`) stands for that, as in Java.
+    As in Java, a file that only re-exports another file (`import public`) has that file's outline.
     """
     text = file.schema.text.strip()
     if _BASE64.fullmatch(text):
@@ -77,7 +80,7 @@ def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
 
 
 def compiled_outline(descriptor: bytes, *, counts_maps: bool = True) -> Outline:
-    """Of a serialized FileDescriptorProto. Raises ValueError."""
+    """Return the outline of a serialized FileDescriptorProto. Raise ValueError if malformed."""
 
     def visit(messages: Any, path: Indexes, scope: str) -> Iterator[tuple[Indexes, str]]:
         counted = (each for each in messages if counts_maps or not each.options.map_entry)
@@ -104,7 +107,10 @@ def _package(tokens: Iterator[str]) -> str:
 
 
 def _declared(tokens: Iterator[str], path: Indexes, scope: str) -> Iterator[tuple[Indexes, str]]:
-    """The messages up to the brace that closes this block. Other blocks, and groups, have none."""
+    """Yield the indexes and names of the messages up to the closing brace of this block.
+
+    Blocks other than messages, including groups, are skipped.
+    """
     index, statement = 0, list[str]()
     for token in tokens:
         if token == "}":

@@ -1,4 +1,4 @@
-"""Protobuf with a schema registry, compatible with Confluent's serializers."""
+"""Protobuf serializers that use a schema registry and are compatible with Confluent's."""
 
 import logging
 from base64 import b64encode
@@ -48,14 +48,21 @@ _BUILT_IN_FILES: Final = frozenset(
     }.items()
     for name in names.split()
 )
-"""The imports that Confluent's registry knows without a reference."""
+"""The imported files that Confluent's registry knows without a schema reference."""
 
 
 class ProtobufSerializer(Serializer[M]):
-    """Writes messages of one generated class.
+    """Serializes messages of one generated Protobuf class, prefixed with their schema id.
 
-    Imported files become subjects of their own, which `reference_subject_name_strategy` names
-    after their paths.
+    Args:
+        registry: The registry in which the schema is registered or looked up.
+        message_type: The generated message class.
+        reference_subject_name_strategy: A function from the path of an imported `.proto` file to
+            the subject under which that file is registered. By default the subject is the path.
+        **options: The registration options in `SerializerOptions`.
+
+    Raises:
+        ConfigError: `message_type` is not a generated class, or the options are invalid.
     """
 
     def __init__(
@@ -71,7 +78,15 @@ class ProtobufSerializer(Serializer[M]):
         self._subject_of_import = reference_subject_name_strategy
 
     async def bind(self, context: SerializationContext) -> Callable[[M], bytes]:
-        """Find the schema id for the topic. Raises SchemaRegistryError, ConfigError."""
+        """Register or look up the schema for a topic, and return the serializing function.
+
+        Args:
+            context: The topic and the field to serialize.
+
+        Raises:
+            ConfigError: The subject's schema does not contain the message type.
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         registration, message_type = self._registration, self._message_type
         descriptor = message_type.DESCRIPTOR
         subject = registration.subject_of(context, descriptor.full_name)
@@ -96,7 +111,10 @@ class ProtobufSerializer(Serializer[M]):
     async def _schema_of(
         self, file: Any, subject: str, known: dict[str, SchemaReference]
     ) -> Schema:
-        """`known` are the imports that have been registered or looked up."""
+        """Return the schema of a `.proto` file, after registering or looking up its imports.
+
+        `known` caches the imports that have already been handled.
+        """
         imports = [each for each in file.dependencies if each.name not in _BUILT_IN_FILES]
         for each in imports:
             if each.name not in known:
@@ -111,21 +129,36 @@ class ProtobufSerializer(Serializer[M]):
     async def _outline(self, writer: WriterSchema) -> Outline:
         registration = self._registration
         if not registration.uses_latest and "." not in _name_in_file(self._message_type):
-            return outline(ResolvedSchema(writer.schema, {}))  # maps shift only nested types
+            # Map entry types shift only the indexes of nested types.
+            return outline(ResolvedSchema(writer.schema, {}))
         registry = registration.registry
         ask = partial(registry.resolve, writer.schema_id, writer.subject)
         stored = await registry.lag.wait_out(ask)
-        # Normalizing drops the maps' types, but a registry may hand the descriptor back as it came.
+        # Normalizing removes the map entry types, but a registry may return the original
+        # descriptor.
         is_normalized = registration.normalizes and not registration.uses_latest
         return outline(stored, counts_maps=not is_normalized)
 
 
 class ProtobufDeserializer(FramedDeserializer[M]):
-    """Reads messages into a generated class, or with `registry` into one of several.
+    """Deserializes Protobuf keys or values into generated message classes.
 
-    Protobuf parses nearly any message as any type, and only the registry can tell which one was
-    written. Without it the class's own file has to serve, which may be of another version: a
-    record that names another of its types is refused if it also fits that type better.
+    Protobuf can parse nearly any message as any type, and only the registry knows which type was
+    written. Without a registry, the deserializer relies on the class's own `.proto` file, which may
+    be another version. It then rejects a record only if the record names another type of that file
+    and also fits that type better.
+
+    Args:
+        message_type: The generated message class. With `registry`, a list of classes is accepted
+            too, and each record is read into the class that it was written as.
+        registry: The registry that is used to check the type of each record.
+        validate: Whether to check the type of each record at all.
+        subject_name_strategy: The strategy that names the topic's subject, from which the registry
+            determines the context of a schema id.
+
+    Raises:
+        ConfigError: A type is not a generated class, or several types are given without a registry
+            and validation.
     """
 
     def __init__(
@@ -152,16 +185,49 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         self._warned: set[Indexes] = set()
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
-        """With a registry, fetch the schemas that are new. Raises SchemaRegistryError."""
+        """Fetch the schemas that the payloads need. Do nothing without a registry.
+
+        Args:
+            payloads: The keys or values that will be deserialized.
+            context: Their topic and field.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         if self._by_name is not None:
             await self._by_name.prepare(payloads, context)
 
     def deserialize(self, data: bytes, context: SerializationContext) -> M:
-        """Decode a payload that `prepare` has seen."""
+        """Decode a payload that was passed to `prepare` before.
+
+        Args:
+            data: The key or value, including its schema id.
+            context: Its topic and field.
+
+        Returns:
+            The decoded message.
+
+        Raises:
+            ValueError: The payload has no valid prefix or was written as another type.
+            DecodeError: The message is malformed.
+        """
         return self(data) if self._by_name is None else self._by_name.deserialize(data, context)
 
     def __call__(self, data: bytes) -> M:
-        """Decode a payload without a registry. Raises ValueError, DecodeError."""
+        """Decode a payload without using a registry.
+
+        Args:
+            data: The key or value, including its schema id.
+
+        Returns:
+            The decoded message.
+
+        Raises:
+            ValueError: The payload has no valid prefix or was written as another type.
+            DecodeError: The message is malformed.
+            ConfigError: The deserializer uses a registry, so `prepare` and `deserialize` are
+                needed.
+        """
         if self._by_name is not None:
             raise ConfigError("with a registry, call prepare and deserialize")
         indexes, encoded = read_indexes(unframe(data)[1])
@@ -182,7 +248,7 @@ class ProtobufDeserializer(FramedDeserializer[M]):
 
 
 class _ByRegisteredName(RegistryDeserializer[M]):
-    """Takes the class that the indexes name in the writer's file."""
+    """Chooses the message class by looking up the message indexes in the writer's schema."""
 
     _schema_type = "PROTOBUF"
 
@@ -193,7 +259,8 @@ class _ByRegisteredName(RegistryDeserializer[M]):
         self._types = {each.DESCRIPTOR.full_name: each for each in types}
 
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        # Indexes that name a map's type were counted without them, by a writer that normalizes.
+        # If the indexes point to a map entry type, the writer normalized the schema and counted
+        # without those types.
         file, normalized = outline(writer), outline(writer, counts_maps=False)
         names = {indexes: normalized.full_name(indexes) for indexes in normalized.names}
         declared = set(normalized.names.values())

@@ -1,4 +1,4 @@
-"""The part of a deserializer that fetches the schemas with which records were written."""
+"""The base class of deserializers that fetch the schemas with which records were written."""
 
 import asyncio
 from abc import abstractmethod
@@ -36,7 +36,7 @@ _MISS_BELIEVED_MAX_S: Final = 1.0
 
 
 class _Miss(NamedTuple):
-    """The registry's last "not found" for an id. The more of them, the longer one is believed."""
+    """A cached "not found" for a schema id. Each repeated miss is trusted for longer."""
 
     reason: str
     at_s: float
@@ -44,11 +44,14 @@ class _Miss(NamedTuple):
 
 
 class RegistryDeserializer(FramedDeserializer[T]):
-    """Keeps a decoder for each schema id of each topic, as topics may lie in different contexts."""
+    """A deserializer that caches one decoder for each schema id.
+
+    The cache is per topic, because the same id can mean different schemas in different contexts.
+    """
 
     _schema_type: ClassVar[SchemaType]
     _without_schema: Decode | None = None
-    """Set if payloads can be decoded without asking the registry."""
+    """A decoder that needs no schema, or None. If it is set, the registry is never contacted."""
 
     def __init__(
         self,
@@ -63,7 +66,17 @@ class RegistryDeserializer(FramedDeserializer[T]):
         self._misses: dict[tuple[SerializationContext, bytes], _Miss] = {}
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
-        """Fetch the schemas that are new. Raises SchemaRegistryError, but not for an unknown id."""
+        """Fetch the schemas that the payloads need and that are not cached yet.
+
+        An unknown schema id does not raise here. It makes `deserialize` fail for that record.
+
+        Args:
+            payloads: The keys or values that will be deserialized.
+            context: Their topic and field.
+
+        Raises:
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         if self._without_schema is not None:
             return
         now = asyncio.get_running_loop().time
@@ -83,7 +96,19 @@ class RegistryDeserializer(FramedDeserializer[T]):
                 self._misses[key] = _Miss(str(found), now(), believed_s)
 
     def deserialize(self, data: bytes, context: SerializationContext) -> T:
-        """Decode a payload that `prepare` has seen."""
+        """Decode a payload that was passed to `prepare` before.
+
+        Args:
+            data: The key or value, including its schema id.
+            context: Its topic and field.
+
+        Returns:
+            The decoded value, converted by `from_dict` if that was given.
+
+        Raises:
+            ValueError: The schema id is missing or unknown, or the payload does not match its
+                schema. The decoder may raise other exceptions for malformed data.
+        """
         head = prefix_of(data)
         decode = self._decoders.get((context, head), self._without_schema)
         if decode is None or not head:
@@ -97,7 +122,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
     async def _fetch(
         self, schema_id: SchemaId, context: SerializationContext, *, is_new: bool
     ) -> ResolvedSchema | SchemaRegistryError:
-        """The schema, or the registry's word that it has none. Other errors are raised."""
+        """Return the schema, or the registry's "not found" error. Raise all other errors."""
         registry, subject = self._registry, self._subject(context)
         try:
             ask = partial(registry.resolve, schema_id, subject)
@@ -107,18 +132,23 @@ class RegistryDeserializer(FramedDeserializer[T]):
                 return error
             if not isinstance(schema_id, UUID) or error.status != 404:
                 raise
-            # Either a registry from before GUIDs, or a wrong URL, for which this raises.
+            # Either the registry is too old for GUIDs or the URL is wrong. This request raises in
+            # the second case.
             await self._fetch(0, context, is_new=False)
             return error
 
     def _subject(self, context: SerializationContext) -> str | None:
         try:
             return self._subject_name_strategy(context, None)
-        except ConfigError:  # it needs the record's name, which only the schema tells
+        # The strategy needs the record name, which is known only from the schema.
+        except ConfigError:
             return None
 
     def _decoder(self, writer: ResolvedSchema) -> Decode:
-        """Compiled at first use, so that a schema that is not valid fails only its own records."""
+        """Return a decoder that is compiled on first use.
+
+        An invalid schema therefore fails only the records that were written with it.
+        """
         if (written_as := writer.schema.schema_type) != self._schema_type:
             return refusal(f"it was written as {written_as}, not as {self._schema_type}")
         compiled = cache(partial(self._compile, writer))
@@ -126,11 +156,11 @@ class RegistryDeserializer(FramedDeserializer[T]):
 
     @abstractmethod
     def _compile(self, writer: ResolvedSchema) -> Decode:
-        """The decoder for payloads that were written with this schema."""
+        """Return a function that decodes payloads that were written with this schema."""
 
 
 def refusal(reason: str) -> Callable[[Any], Any]:
-    """A conversion that raises ValueError, whatever it is given."""
+    """Return a conversion function that always raises `ValueError(reason)`."""
 
     def refuse(_: object) -> None:
         raise ValueError(reason)

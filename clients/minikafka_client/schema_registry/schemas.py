@@ -1,4 +1,4 @@
-"""Schemas as the registry stores them, and their form in its JSON API."""
+"""The schema types of the registry client, and their form in the registry's JSON API."""
 
 from __future__ import annotations
 
@@ -12,7 +12,14 @@ SchemaType: TypeAlias = Literal["AVRO", "PROTOBUF", "JSON"]
 
 
 class SchemaReference(NamedTuple):
-    """Another schema that one uses. `name` is an Avro type's full name, an import or a `$ref`."""
+    """A reference from one schema to another registered schema.
+
+    Attributes:
+        name: The name by which the referring schema uses the other schema. This is the full name of
+            an Avro type, the path of a Protobuf import, or a JSON Schema `$ref`.
+        subject: The subject of the referenced schema.
+        version: The version of the referenced schema.
+    """
 
     name: str
     subject: str
@@ -20,7 +27,13 @@ class SchemaReference(NamedTuple):
 
 
 class Schema(NamedTuple):
-    """The text of a schema, and the registered schemas that it refers to."""
+    """The text of a schema, with its references to other schemas.
+
+    Attributes:
+        text: The schema definition.
+        schema_type: `"AVRO"` (the default), `"PROTOBUF"` or `"JSON"`.
+        references: The registered schemas that the definition refers to.
+    """
 
     text: str
     schema_type: SchemaType = "AVRO"
@@ -28,7 +41,11 @@ class Schema(NamedTuple):
 
     @classmethod
     def from_json(cls, document: Mapping[str, Any]) -> Schema:
-        """Read a response; the registry leaves out the type if it is Avro."""
+        """Create a schema from a response of the registry.
+
+        Args:
+            document: The parsed JSON response. A missing `schemaType` means Avro.
+        """
         references = tuple(
             SchemaReference(each["name"], each["subject"], each["version"])
             for each in document.get("references") or ()
@@ -36,13 +53,20 @@ class Schema(NamedTuple):
         return cls(document["schema"], document.get("schemaType") or "AVRO", references)
 
     def to_json(self) -> dict[str, Any]:
-        """The body of a request."""
+        """Return the schema as the JSON body of a request to the registry."""
         references = [each._asdict() for each in self.references]
         return {"schema": self.text, "schemaType": self.schema_type, "references": references}
 
 
 class RegisteredSchema(NamedTuple):
-    """A version of a subject. Records carry the `schema_id`, which is unique in its context."""
+    """One version of a subject in the registry.
+
+    Attributes:
+        subject: The name of the subject.
+        version: The version number within the subject.
+        schema_id: The id that records carry. It is unique within the subject's context.
+        schema: The schema itself.
+    """
 
     subject: str
     version: int
@@ -51,24 +75,33 @@ class RegisteredSchema(NamedTuple):
 
     @classmethod
     def from_json(cls, document: Mapping[str, Any]) -> RegisteredSchema:
-        """Read a response."""
+        """Create a registered schema from a response of the registry.
+
+        Args:
+            document: The parsed JSON response.
+        """
         schema = Schema.from_json(document)
         return cls(document["subject"], document["version"], document["id"], schema)
 
 
 class ResolvedSchema(NamedTuple):
-    """A schema with all that it refers to, by reference name, each after those that it needs."""
+    """A schema together with all schemas that it refers to.
+
+    Attributes:
+        schema: The referring schema.
+        references: The referenced schemas by name, each after its own dependencies.
+    """
 
     schema: Schema
     references: Mapping[str, Schema]
 
 
 SchemaSource: TypeAlias = Schema | str | Mapping[str, Any] | list[Any]
-"""An Avro or JSON schema: as JSON text, parsed, or with references."""
+"""An Avro or JSON schema, given as JSON text, as parsed JSON, or as a `Schema` with references."""
 
 
 def as_schema(source: SchemaSource, schema_type: SchemaType) -> Schema:
-    """Raises ConfigError if the source is not JSON."""
+    """Convert `source` to a `Schema` of the given type. Raise ConfigError if it is not JSON."""
     try:
         if not isinstance(source, Schema):
             source = Schema(source if isinstance(source, str) else json.dumps(source))

@@ -1,7 +1,7 @@
-"""Confluent's three strategies for the subject under which a schema is registered, and contexts.
+"""Confluent's three strategies for naming the subject of a schema, and helpers for contexts.
 
-A context is a registry within the registry, with schema ids of its own. A subject outside the
-default one is written `:.context:subject`.
+A context is a separate namespace within a registry, with its own schema ids. A subject outside the
+default context is written `:.context:subject`.
 """
 
 import re
@@ -12,32 +12,55 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.interfaces import SerializationContext
 
 SubjectNameStrategy: TypeAlias = Callable[[SerializationContext, str | None], str]
-"""Is given the record name: the full name of an Avro or Protobuf type, or a JSON schema's title."""
+"""A function that takes the serialization context and the record name, and returns the subject. The
+record name is the full name of an Avro or Protobuf type, the title of a JSON schema, or None.
+"""
 
 
 def topic_name_strategy(context: SerializationContext, record_name: str | None) -> str:
-    """`orders-value` or `orders-key`: one type for each topic."""
+    """Return a subject such as `orders-value`, which allows one record type per topic.
+
+    Args:
+        context: The topic and the field.
+        record_name: Ignored by this strategy.
+    """
     return f"{context.topic}-{context.field}"
 
 
 def record_name_strategy(context: SerializationContext, record_name: str | None) -> str:
-    """`shop.Order`: a type evolves in the same way in all topics."""
+    """Return a subject such as `shop.Order`, which all topics share for that record type.
+
+    Args:
+        context: Ignored by this strategy.
+        record_name: The full name of the type, or the title of a JSON schema.
+
+    Raises:
+        ConfigError: The schema has no name or title.
+    """
     if not record_name:
         raise ConfigError("this subject_name_strategy needs a schema with a name or title")
     return record_name
 
 
 def topic_record_name_strategy(context: SerializationContext, record_name: str | None) -> str:
-    """`orders-shop.Order`: several types for each topic."""
+    """Return a subject such as `orders-shop.Order`, which allows several types per topic.
+
+    Args:
+        context: The topic and the field.
+        record_name: The full name of the type, or the title of a JSON schema.
+
+    Raises:
+        ConfigError: The schema has no name or title.
+    """
     return f"{context.topic}-{record_name_strategy(context, record_name)}"
 
 
 def context_of(subject: str | None) -> str:
-    """The prefix `:.context:` of a subject; empty for the default context."""
+    """Return the `:.context:` prefix of a subject, or an empty string for the default context."""
     found = re.match(r":\.[^:]+:", subject or "")
     return found[0] if found else ""
 
 
 def qualified(subject: str, referrer: str | None) -> str:
-    """A referenced subject, which lies in its referrer's context unless it names another."""
+    """Prefix a referenced subject with its referrer's context, unless it already has a context."""
     return subject if context_of(subject) else context_of(referrer) + subject.removeprefix(":.:")

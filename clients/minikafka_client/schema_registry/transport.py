@@ -1,6 +1,6 @@
-"""HTTP requests to a schema registry: authentication, failover between addresses, retries.
+"""Sends HTTP requests to a schema registry, with authentication, failover and retries.
 
-Requests are rare because their results are cached, so no connection is kept between them.
+Requests are rare because their results are cached, so connections are not reused.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _NOT_FOUND: Final = 404
 
 
 class Transport:
-    """Sends each request to the address that had the last answer, then to the others in turn."""
+    """Sends each request to the URL that responded last, and fails over to the other URLs."""
 
     def __init__(
         self,
@@ -67,11 +67,13 @@ class Transport:
 
     @property
     def address_count(self) -> int:
-        """How many URLs there are."""
         return len(self._urls)
 
     async def request(self, method: str, path: str, body: str | None = None) -> Any:
-        """The parsed JSON of the response. Raises SchemaRegistryError within the timeout."""
+        """Send a request with retries and return the parsed JSON response.
+
+        Raise SchemaRegistryError if the request is rejected or the timeout expires.
+        """
         failures: dict[int, SchemaRegistryError] = {}
         try:
             async with asyncio.timeout(self._timeout_s):
@@ -93,7 +95,8 @@ class Transport:
                 document = await self._attempt(self._urls[index], method, path, body)
             except SchemaRegistryError as error:
                 if error.status == _NOT_FOUND:
-                    self._preferred = index + 1  # the next node may be further ahead
+                    # The next node may already have replicated the schema.
+                    self._preferred = index + 1
                 if not error.retriable:
                     raise
                 if index not in failures:
@@ -107,7 +110,7 @@ class Transport:
     async def _attempt(self, url: SplitResult, method: str, path: str, body: str | None) -> Any:
         target = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}{path}"
         where = f"schema registry: {method} {target}"
-        # A share of the time, so that a silent address leaves some for the others.
+        # Each URL gets a share of the time, so that an unresponsive one leaves time for the others.
         share_s = 0.9 * self._timeout_s / len(self._urls)
         try:
             headers = await self._headers_for(url, share_s)
@@ -174,7 +177,7 @@ def _parse(text: str) -> SplitResult:
         is_valid = url.scheme in ("http", "https") and url.hostname and url.port != 0
     except ValueError:
         is_valid = False
-    if not is_valid:  # not quoted: it may hold a password
+    if not is_valid:  # The message omits the URL, which may contain a password.
         raise ConfigError("a schema registry URL has the form http[s]://host[:port][/path]")
     return url
 

@@ -1,5 +1,7 @@
-"""Confluent's framing: a zero byte and the schema id in four bytes (big-endian), or a one and the
-schema's GUID in sixteen; then the payload. The same bytes may stand in a record header instead.
+"""Confluent's wire format, which prefixes a payload with the id of its schema.
+
+The prefix is either a zero byte and a four-byte big-endian id, or a byte 1 and a 16-byte GUID. The
+same prefix may be stored in a record header instead.
 """
 
 from collections.abc import Sequence
@@ -17,19 +19,22 @@ _GUID_END: Final = 17
 
 
 def prefix(schema_id: int) -> bytes:
-    """What precedes a payload of this schema."""
+    """Return the five bytes that precede a payload with this schema id."""
     return b"\0" + schema_id.to_bytes(4)
 
 
 def prefix_of(data: bytes) -> bytes:
-    """The magic byte with the id (a non-negative int32) or GUID; empty if the data has neither."""
+    """Return the magic byte and the schema id or GUID at the start of `data`, or empty bytes.
+
+    A schema id must be a non-negative int32.
+    """
     if len(data) >= _ID_END and data[0] == 0 and data[1] < 0x80:
         return data[:_ID_END]
     return data[:_GUID_END] if len(data) >= _GUID_END and data[0] == 1 else b""
 
 
 def unframe(data: bytes) -> tuple[SchemaId, bytes]:
-    """(schema id, payload). Raises ValueError."""
+    """Split data into its schema id and its payload. Raise ValueError if it has no prefix."""
     head = prefix_of(data)
     if not head:
         raise ValueError("no magic byte and schema id: not written by a Schema Registry serializer")
@@ -37,7 +42,10 @@ def unframe(data: bytes) -> tuple[SchemaId, bytes]:
 
 
 class FramedDeserializer(Deserializer[T_co]):
-    """Finds the schema id where Confluent's deserializers do: in a header, else in the payload."""
+    """A deserializer that finds the schema id in a header or else in the payload.
+
+    Confluent's deserializers look in the same order.
+    """
 
     def with_headers(
         self,
@@ -45,7 +53,14 @@ class FramedDeserializer(Deserializer[T_co]):
         headers: Sequence[tuple[str, bytes | None]],
         context: SerializationContext,
     ) -> bytes:
-        """The payload behind the last `__key_schema_id` or `__value_schema_id`, if there is one."""
+        """Return the payload, prefixed with the schema id from the headers if they contain one.
+
+        Args:
+            data: The key or value.
+            headers: The record's headers. The last `__key_schema_id` or `__value_schema_id` is
+                used.
+            context: The topic and the field, which selects the header.
+        """
         wanted = f"__{context.field}_schema_id"
         for name, head in reversed(headers):
             if name == wanted:

@@ -1,4 +1,4 @@
-"""How a serializer of any format finds the schema id that it writes."""
+"""Finds the schema id that a serializer writes, in the same way for every schema format."""
 
 import json
 from abc import abstractmethod
@@ -27,7 +27,19 @@ from minikafka_client.serialization.interfaces import SerializationContext, Seri
 
 
 class SerializerOptions(TypedDict, total=False):
-    """The options of all registry serializers, named as Confluent's."""
+    """The keyword arguments that all registry serializers accept, named as in Confluent's.
+
+    Attributes:
+        auto_register_schemas: Whether to register the schema if the subject lacks it. If False, the
+            schema must already be registered. Defaults to True unless `use_latest_version` is set.
+        use_latest_version: Whether to write with the subject's latest schema, which is looked up
+            once per topic. It cannot be combined with `auto_register_schemas=True`. Defaults to
+            False.
+        normalize_schemas: Whether the registry normalizes the schema when it is registered or
+            looked up. Defaults to False.
+        subject_name_strategy: The function that names the subject. Defaults to
+            `topic_name_strategy`.
+    """
 
     auto_register_schemas: bool
     use_latest_version: bool
@@ -36,7 +48,7 @@ class SerializerOptions(TypedDict, total=False):
 
 
 class WriterSchema(NamedTuple):
-    """A schema to write with. `subject` has the context in which the registry found it."""
+    """The schema that a serializer writes with. `subject` includes the context prefix."""
 
     schema_id: int
     schema: Schema
@@ -64,7 +76,11 @@ class Registration:
             raise ConfigError("use_latest_version and auto_register_schemas exclude each other")
 
     async def writer_schema(self, subject: str, schema: Schema | None) -> WriterSchema:
-        """What to write with, by default the latest. Raises SchemaRegistryError, ConfigError."""
+        """Register or look up `schema`, or fetch the subject's latest one, as the options require.
+
+        Raise SchemaRegistryError if the request fails, and ConfigError if the latest schema has
+        another format.
+        """
         registry, normalize = self.registry, self.normalizes
         if self.uses_latest or schema is None:
             latest = await registry.lag.wait_out(partial(registry.get_version, subject))
@@ -86,7 +102,7 @@ class Registration:
         return WriterSchema(found.schema_id, schema, qualified(found.subject, subject))
 
     async def version_of(self, subject: str, schema: Schema) -> int:
-        """The version of a schema that another one refers to, registered first if allowed."""
+        """Return the version of a referenced schema, after registering it if that is allowed."""
         await self.writer_schema(subject, schema)
         return (await self._lookup(subject, schema)).version
 
@@ -96,7 +112,7 @@ class Registration:
 
 
 class DocumentSerializer(Serializer[T]):
-    """A serializer for dicts, lists and scalars whose schema is a JSON document."""
+    """The base class of the serializers whose schema is a JSON document: Avro and JSON Schema."""
 
     _schema_type: ClassVar[SchemaType]
 
@@ -109,7 +125,6 @@ class DocumentSerializer(Serializer[T]):
         validate: bool = True,
         **options: Unpack[SerializerOptions],
     ) -> None:
-        """`schema` may be left out with `use_latest_version`. Raises ConfigError."""
         self._registration = Registration(registry, self._schema_type, options)
         self._validate = validate
         self._to_dict = to_dict
@@ -123,7 +138,16 @@ class DocumentSerializer(Serializer[T]):
                 raise ConfigError(f"the schema is not valid: {error!r}") from error
 
     async def bind(self, context: SerializationContext) -> Callable[[T], bytes]:
-        """Find the schema id for the topic. Raises SchemaRegistryError."""
+        """Register or look up the schema for a topic, and return the serializing function.
+
+        Args:
+            context: The topic and the field to serialize.
+
+        Raises:
+            ConfigError: The subject's latest schema has another format, or the subject name
+                strategy needs a record name that the schema lacks.
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         registration, to_dict = self._registration, self._to_dict
         name = None if self._schema is None else self._record_name(json.loads(self._schema.text))
         subject = registration.subject_of(context, name)
@@ -135,13 +159,13 @@ class DocumentSerializer(Serializer[T]):
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
 
     def _check(self, schema: Schema) -> None:
-        """Raises if a schema without references, given by the caller, is not valid."""
+        """Raise an exception if the application's schema, which has no references, is invalid."""
         self._compile(ResolvedSchema(schema, {}))
 
     @abstractmethod
     def _record_name(self, document: Any) -> str | None:
-        """The name of the type that a parsed schema describes."""
+        """Return the name of the type that a parsed schema describes, or None."""
 
     @abstractmethod
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
-        """The encoder for this schema."""
+        """Return a function that encodes values with this schema."""

@@ -1,4 +1,4 @@
-"""Logs a client's channels in with its credentials, and says which option to check if it fails."""
+"""Authenticates a client's channels with SASL, and names the option to check after a failure."""
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.errors import ChannelError
@@ -29,9 +29,10 @@ class Authenticator:
         self._with_password = password_exchanges(mechanism, username, password)
 
     async def authenticate(self, channel: Channel, timeout_s: float) -> float:
-        """Return the seconds after which to authenticate again, which may be infinite.
+        """Authenticate a channel, and return the seconds until it must authenticate again.
 
-        `timeout_s` applies to each step. Raises SaslError, NotConnected.
+        The result may be infinite. `timeout_s` applies to each step. Raise SaslError if
+        authentication is rejected, and NotConnected if it is interrupted.
         """
         mechanism = self._credentials.mechanism
         exchange = await self._new_exchange(timeout_s)
@@ -53,7 +54,7 @@ class Authenticator:
     async def _new_exchange(self, timeout_s: float) -> Exchange:
         if self._tokens is None:
             return self._with_password()
-        # Less than the connection may take, so that the error names a provider that hangs.
+        # Time out before the connection does, so that the error blames a hanging token provider.
         token = await self._tokens.get(0.8 * timeout_s)
         return oauth_bearer(token.value, token.extensions or {})
 

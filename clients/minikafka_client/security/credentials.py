@@ -1,12 +1,17 @@
-"""What a client authenticates with. No `repr` here shows a secret."""
+"""The credentials with which a client authenticates. Their `repr` never shows a secret."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import NamedTuple, TypeAlias
 
 
 class OAuthToken(NamedTuple):
-    """A bearer token. With `expires_in_s` it is reused for most of that time; `extensions` are the
-    SASL extensions of KIP-342, such as `logicalCluster`.
+    """An OAuth bearer token, as returned by a `sasl_token_provider`.
+
+    Attributes:
+        value: The token.
+        expires_in_s: The token's remaining lifetime in seconds. The client reuses the token for 80%
+            of this time. With None, it calls the provider for every authentication.
+        extensions: The SASL extensions of KIP-342, such as `logicalCluster`.
     """
 
     value: str
@@ -21,7 +26,7 @@ TokenProvider: TypeAlias = Callable[[], str | OAuthToken | Awaitable[str | OAuth
 
 
 class SaslCredentials(NamedTuple):
-    """A mechanism with a user and password, or OAUTHBEARER with a token provider."""
+    """A SASL mechanism with a user name and password, or OAUTHBEARER with a token provider."""
 
     mechanism: str
     username: str = ""

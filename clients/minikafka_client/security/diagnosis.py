@@ -18,15 +18,16 @@ _ADVICE: Final = {
     (66, 67, 68): "it and its CAs need keys of 2048 bits (RSA) and signatures by SHA-256 or better",
     tuple(range(80, 95)): "the SSLContext passed as ssl has VERIFY_X509_STRICT",
 }
-"""By OpenSSL's X509_V_ERR_ codes; for the others its own text is all that is known."""
+"""Advice by OpenSSL `X509_V_ERR_` code. Other codes are reported with OpenSSL's text only."""
 
 
 def diagnose(
     error: ChannelError, address: tuple[str, int], *, uses_tls: bool
 ) -> NotConnected | TlsError:
-    """TlsError only if the cause is certain: a restarting broker also drops connections.
+    """Return an error that explains a failed connection attempt, without naming the address.
 
-    The text does not name the address.
+    The result is a TlsError only if the cause is certain, because a restarting broker also drops
+    connections.
     """
     cause: BaseException = error
     while isinstance(cause, ChannelError) and cause.__cause__ is not None:

@@ -1,4 +1,4 @@
-"""A client's security options, checked and with their files loaded when the client is created."""
+"""Validates a client's security options and loads their files when the client is created."""
 
 from __future__ import annotations
 
@@ -30,7 +30,23 @@ _CREDENTIALS: Final = ("sasl_username", "sasl_password", "sasl_token_provider")
 
 
 class TlsOptions(TypedDict, total=False):
-    """Either a ready `ssl` context, or PEM files from which one is made."""
+    """The TLS options of every client and of `SchemaRegistry`.
+
+    Pass either a complete `ssl` context or the PEM files from which the client builds one.
+
+    Attributes:
+        ssl: A ready `ssl.SSLContext`. It cannot be combined with the CA, certificate and key
+            options.
+        ssl_cafile: A PEM file, or a hashed directory, with the CA certificates to trust. By default
+            the system's CAs are trusted.
+        ssl_cadata: CA certificates to trust, as PEM text.
+        ssl_certfile: A PEM file with the client's certificate chain, for mutual TLS.
+        ssl_keyfile: A PEM file with the client's private key. By default the key is read from
+            `ssl_certfile`.
+        ssl_password: The password of an encrypted private key.
+        ssl_check_hostname: Whether the server's certificate must match its host name. Defaults to
+            True.
+    """
 
     ssl: SSLContext | None
     ssl_cafile: str | PathLike[str] | None
@@ -42,7 +58,21 @@ class TlsOptions(TypedDict, total=False):
 
 
 class SecurityOptions(TlsOptions, total=False):
-    """The security options of every client; see docs/client/security.md."""
+    """The security options of every client, in addition to `TlsOptions`.
+
+    See docs/client/security.md.
+
+    Attributes:
+        security_protocol: `"PLAINTEXT"`, `"SSL"`, `"SASL_PLAINTEXT"` or `"SASL_SSL"`. By default it
+            is inferred from the other options, but `"SASL_PLAINTEXT"` must always be set
+            explicitly.
+        sasl_mechanism: `"PLAIN"`, `"SCRAM-SHA-256"`, `"SCRAM-SHA-512"` or `"OAUTHBEARER"`. Defaults
+            to `"OAUTHBEARER"` with a token provider, and otherwise to `"PLAIN"`.
+        sasl_username: The user name for PLAIN and SCRAM.
+        sasl_password: The password for PLAIN and SCRAM.
+        sasl_token_provider: A function without arguments that returns a token for OAUTHBEARER, as a
+            string or an `OAuthToken`. It may be async. A plain function runs in a thread.
+    """
 
     security_protocol: str | None
     sasl_mechanism: str | None
@@ -52,14 +82,18 @@ class SecurityOptions(TlsOptions, total=False):
 
 
 class Security(NamedTuple):
-    """How connections are encrypted and authenticated; by default they are neither."""
+    """The TLS context and the SASL credentials of a client. Each is None if it is not used."""
 
     tls: SSLContext | None = None
     sasl: SaslCredentials | None = None
 
     @classmethod
     def of(cls, options: SecurityOptions) -> Security:
-        """Raises ConfigError, also for a certificate or credential that would go unused."""
+        """Build the security settings from a client's options.
+
+        Raise ConfigError for an invalid option, and for a certificate or credential that the
+        protocol would not use.
+        """
         tls_given = [name for name in ("ssl", *_TLS_FILES) if options.get(name)]
         sasl_given = [name for name in _CREDENTIALS if options.get(name)]
         protocol = (options.get("security_protocol") or "").upper()
@@ -81,7 +115,7 @@ class Security(NamedTuple):
         )
 
     def authenticator(self) -> Authenticator | None:
-        """A new authenticator for one client; None without SASL."""
+        """Return a new authenticator for one client, or None if SASL is not used."""
         if self.sasl is None:
             return None
         from minikafka_client.security.authenticator import Authenticator
@@ -90,7 +124,7 @@ class Security(NamedTuple):
 
 
 def tls_context(options: TlsOptions) -> SSLContext:
-    """A context that verifies the server, by default with the system's CAs. Raises ConfigError."""
+    """Return a TLS context that verifies the server. Raise ConfigError for invalid options."""
     ready: object = options.get("ssl")
     if not isinstance(ready, SSLContext | bool | None):
         raise ConfigError(f"ssl is {ready!r}: pass an SSLContext, or a file as ssl_cafile")
@@ -102,8 +136,9 @@ def tls_context(options: TlsOptions) -> SSLContext:
     if keyfile and not certfile:
         raise ConfigError("ssl_keyfile needs ssl_certfile")
     context = _trusting(options.get("ssl_cafile"), options.get("ssl_cadata"))
-    # The same on every Python, and as in Java: whatever is trusted is an anchor, root or not, and a
-    # chain need not have the key identifiers and usages that RFC 5280 asks of public CAs.
+    # Verify the same way on every Python version, and as Java does. Any trusted certificate is a
+    # trust anchor, even if it is not a root. A chain need not have the key identifiers and key
+    # usages that RFC 5280 requires of public CAs.
     context.verify_flags = context.verify_flags & ~VERIFY_X509_STRICT | VERIFY_X509_PARTIAL_CHAIN
     context.check_hostname = options.get("ssl_check_hostname", True)
     if certfile:
@@ -121,7 +156,10 @@ def tls_context(options: TlsOptions) -> SSLContext:
 
 
 def _trusting(location: str | PathLike[str] | None, pem: str | None) -> SSLContext:
-    """A context with the CAs of a file or a hashed directory and of a text, else the system's."""
+    """Return a context that trusts the given CAs, or the system's CAs if none are given.
+
+    `location` is a PEM file or a hashed directory, and `pem` is PEM text.
+    """
     cafile, capath = (None, location) if location and Path(location).is_dir() else (location, None)
     der = _certificates(pem) if pem else None
     try:
@@ -132,7 +170,10 @@ def _trusting(location: str | PathLike[str] | None, pem: str | None) -> SSLConte
 
 
 def _certificates(pem: str) -> bytes:
-    """In DER. OpenSSL would need the line breaks, which a properties file turns into spaces."""
+    """Convert PEM certificates to DER.
+
+    OpenSSL's PEM parser needs the line breaks, which a properties file turns into spaces.
+    """
     try:
         der = b"".join(map(a2b_base64, re.findall(_CERTIFICATE, pem)))
         SSLContext(PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)

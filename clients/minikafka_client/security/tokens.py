@@ -1,4 +1,4 @@
-"""Calls the application's token provider, no more often than needed."""
+"""Calls the application's OAuth token provider and caches the token."""
 
 import asyncio
 import inspect
@@ -8,11 +8,13 @@ from minikafka_client.errors import NotConnected, SaslError
 from minikafka_client.security.credentials import OAuthToken, TokenProvider
 
 _REUSED_SHARE: Final = 0.8
-"""Of a token's lifetime. Sessions are renewed later than that, and so get a new token."""
+"""The fraction of its lifetime for which a token is reused. Sessions are renewed after a larger
+fraction, so a renewal gets a new token.
+"""
 
 
 class TokenCache:
-    """The current token; concurrent callers wait for one call of the provider."""
+    """Caches the current token. Concurrent callers wait for a single call of the provider."""
 
     def __init__(self, provider: TokenProvider) -> None:
         self._provider = provider
@@ -22,8 +24,10 @@ class TokenCache:
         self._stale_at = 0.0
 
     async def get(self, timeout_s: float) -> OAuthToken:
-        """Raises NotConnected if the provider fails, since an identity service may come back, and
-        SaslError if it returns no token.
+        """Return the cached token, or call the provider if the token is stale.
+
+        Raise NotConnected, which is retriable, if the provider fails, because an identity service
+        may recover. Raise SaslError if the provider returns something other than a token.
         """
         try:
             async with asyncio.timeout(timeout_s), self._lock:
@@ -38,7 +42,7 @@ class TokenCache:
             raise NotConnected(f"the token provider failed: {error!r}") from error
 
     async def _call(self) -> object:
-        """A plain function runs in a thread, since those that fetch tokens block."""
+        """Call the provider. A plain function runs in a thread, because fetching a token blocks."""
         if self._runs_on_loop:
             result = self._provider()
         else:
@@ -47,12 +51,13 @@ class TokenCache:
             except RuntimeError as error:
                 if "event loop" not in str(error):
                     raise
-                self._runs_on_loop = True  # it makes a task or a future
+                # The provider needs the event loop, for example to create a task or a future.
+                self._runs_on_loop = True
                 result = self._provider()
         return await result if inspect.isawaitable(result) else result
 
     def invalidate(self) -> None:
-        """The token was rejected."""
+        """Discard the cached token after the server has rejected it."""
         self._token = None
 
 
@@ -62,7 +67,8 @@ def _checked(result: object) -> OAuthToken:
         raise SaslError(
             f"the token provider returned {type(result).__name__}, not str or OAuthToken"
         )
-    token = token._replace(value=token.value.strip())  # one from a file ends with a newline
+    # A token that was read from a file ends with a newline.
+    token = token._replace(value=token.value.strip())
     if not (token.value and token.value.isascii() and token.value.isprintable()):
         raise SaslError("the token provider returned a token that is empty or not printable ASCII")
     return token

@@ -1,1 +1,1 @@
-"""How producer and consumer apply serializers. Ready-made ones: `minikafka_client.serializers`."""
+"""Applies serializers in the clients. Ready-made ones are in `minikafka_client.serializers`."""

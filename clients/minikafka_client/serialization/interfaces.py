@@ -1,7 +1,7 @@
-"""Base classes for serializers that need more than the data: its topic, or a remote lookup.
+"""Base classes for serializers and deserializers that need the topic or a remote lookup.
 
-A plain callable is enough for all others. Both classes keep I/O apart from the work per record, so
-that `Producer.send` and `FetchedBatch.records` remain synchronous.
+All others can be plain functions. Both classes separate I/O from the per-record work, so that
+`Producer.send` and `FetchedBatch.records` remain synchronous.
 """
 
 from abc import ABC, abstractmethod
@@ -13,7 +13,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class RecordLike(Protocol[T_co]):
-    """What deserializers and tracers see of a ConsumerRecord."""
+    """The fields of a `ConsumerRecord` that deserializers and tracers use."""
 
     @property
     def topic(self) -> str: ...
@@ -35,31 +35,44 @@ RawRecord: TypeAlias = RecordLike[bytes]
 
 
 class SerializationContext(NamedTuple):
-    """The topic of a record, and which of its parts is being converted."""
+    """Identifies the part of a record that a serializer or deserializer converts.
+
+    Attributes:
+        topic: The record's topic.
+        field: `"key"` or `"value"`.
+    """
 
     topic: str
     field: Literal["key", "value"]
 
 
 class Serializer(ABC, Generic[T_contra]):
-    """A serializer that is set up once for each topic."""
+    """The base class of serializers that need to be set up once for each topic."""
 
     @abstractmethod
     async def bind(self, context: SerializationContext) -> Callable[[T_contra], bytes]:
-        """Return the function that serializes this topic's keys or values.
+        """Return the function that serializes the keys or the values of one topic.
 
-        The producer holds the topic's records back meanwhile, and calls again after a retriable
-        ClientError.
+        The producer holds back the topic's records until this method returns. It calls the method
+        again after a retriable ClientError. Any other exception fails the waiting records.
+
+        Args:
+            context: The topic and the field to serialize.
         """
 
 
 class Deserializer(ABC, Generic[T_co]):
-    """A deserializer that may look something up before a batch is read."""
+    """The base class of deserializers that need the topic or must fetch something first."""
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
-        """Fetch what `deserialize` will need for these payloads; by default nothing.
+        """Fetch whatever `deserialize` will need for these payloads. By default, do nothing.
 
-        Raise only for failures that are not a payload's fault: the batch is then not consumed.
+        Raise only for failures that no single payload has caused. The records are then not
+        consumed.
+
+        Args:
+            payloads: The keys or values that will be deserialized.
+            context: Their topic and field.
         """
 
     def with_headers(
@@ -68,11 +81,25 @@ class Deserializer(ABC, Generic[T_co]):
         headers: Sequence[tuple[str, bytes | None]],
         context: SerializationContext,
     ) -> bytes:
-        """The payload that `prepare` and `deserialize` get of a record with headers; by default
-        `data` itself. A format that keeps a part in a header adds it here. This must not raise.
+        """Return the payload to pass to `prepare` and `deserialize` for a record with headers.
+
+        Override this method for a format that stores a part of the payload in a header. It must not
+        raise. By default it returns `data`.
+
+        Args:
+            data: The key or value.
+            headers: The record's headers.
+            context: The topic and the field.
         """
         return data
 
     @abstractmethod
     def deserialize(self, data: bytes, context: SerializationContext) -> T_co:
-        """Convert one key or value. An exception affects that record alone."""
+        """Convert one key or value and return the result.
+
+        An exception affects only this record, and reaches the application as DeserializationError.
+
+        Args:
+            data: The key or value. It is never None.
+            context: Its topic and field.
+        """

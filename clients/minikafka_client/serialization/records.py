@@ -1,6 +1,6 @@
-"""Applies a client's key and value serializers to records, and names the record when one fails.
+"""Applies a client's serializers and deserializers, and identifies the record if one fails.
 
-None is never converted: it remains a missing key or a tombstone.
+None is never converted, so it remains a missing key or a tombstone.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ from minikafka_client.serialization.interfaces import (
 )
 
 if TYPE_CHECKING:
-    # Defaults (PEP 696) need Python 3.13 at run time; type checkers bring this module along.
+    # TypeVar defaults (PEP 696) need Python 3.13 at run time, but type checkers always have
+    # `typing_extensions`.
     from typing_extensions import TypeVar
 
     K = TypeVar("K", default=bytes)
@@ -44,7 +45,7 @@ _Field: TypeAlias = Literal["key", "value"]
 
 
 class RecordSerializer:
-    """A producer's two serializers, and the functions that they have bound for each topic."""
+    """A producer's key and value serializers, and the functions that they return for each topic."""
 
     def __init__(self, key: SerializerLike[Any] | None, value: SerializerLike[Any] | None) -> None:
         _check("key_serializer", key, Serializer)
@@ -57,15 +58,15 @@ class RecordSerializer:
 
     @classmethod
     def of(cls, key: SerializerLike[Any] | None, value: SerializerLike[Any] | None) -> Self | None:
-        """None if there is nothing to serialize. Raises ConfigError."""
+        """Return an instance, or None without serializers. Raise ConfigError for an invalid one."""
         return None if key is None and value is None else cls(key, value)
 
     def is_ready(self, topic: str) -> bool:
-        """Whether `serialize` can be called for the topic without `prepare`."""
+        """Return whether `serialize` can be called for the topic without `prepare`."""
         return self._plain is not None or topic in self._bound
 
     async def prepare(self, topic: str) -> None:
-        """Bind the serializers to the topic. Raises ClientError, which may be retriable."""
+        """Bind the serializers to a topic. A failure raises ClientError, which may be retriable."""
         if not self.is_ready(topic):
             self._bound[topic] = (
                 await _bind(self._key, SerializationContext(topic, "key")),
@@ -73,7 +74,7 @@ class RecordSerializer:
             )
 
     def serialize(self, topic: str, key: Any, value: Any) -> tuple[bytes | None, bytes | None]:
-        """(key, value) for a topic that is ready. Raises SerializationError."""
+        """Return the serialized key and value for a prepared topic, or raise SerializationError."""
         for_key, for_value = self._plain or self._bound[topic]
         return (
             None if key is None else _serialize(for_key, key, topic, "key"),
@@ -81,9 +82,9 @@ class RecordSerializer:
         )
 
     def defer(self, topic: str, key: Any, value: Any) -> DeferredRecord:
-        """Copy a record whose topic is not ready: the caller may reuse its objects after `send`.
+        """Copy a record whose topic is not prepared, because the caller may modify it after `send`.
 
-        Raises SerializationError.
+        Raise SerializationError if the key or the value cannot be copied.
         """
         try:
             key, value = deepcopy((key, value))
@@ -93,7 +94,7 @@ class RecordSerializer:
 
 
 class DeferredRecord(NamedTuple):
-    """A record that waits for `RecordSerializer.prepare`; `size` is an estimate in bytes."""
+    """A record that waits for `RecordSerializer.prepare`. `size` is its estimated size in bytes."""
 
     serializer: RecordSerializer
     topic: str
@@ -102,12 +103,15 @@ class DeferredRecord(NamedTuple):
     size: int
 
     def serialize(self) -> tuple[bytes | None, bytes | None]:
-        """(key, value), once the topic is ready. Raises SerializationError."""
+        """Return the serialized key and value, or raise SerializationError."""
         return self.serializer.serialize(self.topic, self.key, self.value)
 
 
 class RecordDeserializer:
-    """A consumer's two deserializers. If `needs_preparation`, `prepare` precedes each batch."""
+    """A consumer's key and value deserializers.
+
+    If `needs_preparation` is set, `prepare` must be called before each batch is deserialized.
+    """
 
     def __init__(
         self, key: DeserializerLike[Any] | None, value: DeserializerLike[Any] | None
@@ -121,11 +125,14 @@ class RecordDeserializer:
     def of(
         cls, key: DeserializerLike[Any] | None, value: DeserializerLike[Any] | None
     ) -> Self | None:
-        """None if there is nothing to deserialize. Raises ConfigError."""
+        """Return an instance, or None without deserializers. May raise ConfigError."""
         return None if key is None and value is None else cls(key, value)
 
     async def prepare(self, topic: str, records: Iterable[RawRecord]) -> None:
-        """Look up what these records need. If it raises, they must not count as consumed."""
+        """Let the deserializers fetch what they need for these records, such as schemas.
+
+        If this method raises, the records must not count as consumed.
+        """
         records = list(records)
         if isinstance(self._key, Deserializer):
             await _prepare(self._key, records, SerializationContext(topic, "key"))
@@ -133,7 +140,7 @@ class RecordDeserializer:
             await _prepare(self._value, records, SerializationContext(topic, "value"))
 
     def deserialize(self, record: RawRecord) -> tuple[Any, Any]:
-        """(key, value). Raises DeserializationError."""
+        """Return the record's deserialized key and value, or raise DeserializationError."""
         return (
             self._convert(self._key, record.key, record, "key"),
             self._convert(self._value, record.value, record, "value"),

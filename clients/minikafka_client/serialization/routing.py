@@ -1,4 +1,4 @@
-"""Chooses among several serializers, for a client that handles more than one kind of record."""
+"""Serializers and deserializers that delegate by topic or by type."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
@@ -11,26 +11,48 @@ _AnyDeserializer = Callable[[bytes], Any] | Deserializer[Any]
 
 
 class SerializerByTopic(Serializer[Any]):
-    """Uses the serializer of each record's topic."""
+    """A serializer that uses a different serializer for each topic.
+
+    Args:
+        serializers: A function or `Serializer` for each topic name.
+    """
 
     def __init__(self, serializers: Mapping[str, _AnySerializer]) -> None:
         self._serializers = dict(serializers)
 
     async def bind(self, context: SerializationContext) -> Callable[[Any], bytes]:
-        """Raises ConfigError for a topic that is not listed."""
+        """Return the serializing function for a topic.
+
+        Args:
+            context: The topic and the field to serialize.
+
+        Raises:
+            ConfigError: There is no serializer for the topic.
+        """
         if context.topic not in self._serializers:
             raise ConfigError(f"no {context.field} serializer for topic {context.topic}")
         return await _bind(self._serializers[context.topic], context)
 
 
 class SerializerByType(Serializer[Any]):
-    """Uses the serializer of each object's class, for several event types in one topic."""
+    """A serializer that chooses by the object's class, for topics with several event types.
+
+    Args:
+        serializers: A function or `Serializer` for each class. An object of a class that is not
+            listed uses the serializer of its nearest listed base class.
+    """
 
     def __init__(self, serializers: Mapping[type, _AnySerializer]) -> None:
         self._serializers = dict(serializers)
 
     async def bind(self, context: SerializationContext) -> Callable[[Any], bytes]:
-        """Binds all serializers to the topic."""
+        """Bind all serializers to a topic, and return a function that chooses among them.
+
+        The function raises TypeError for an object whose class has no serializer.
+
+        Args:
+            context: The topic and the field to serialize.
+        """
         bound = {kind: await _bind(each, context) for kind, each in self._serializers.items()}
 
         def serialize(data: object) -> bytes:
@@ -43,13 +65,25 @@ class SerializerByType(Serializer[Any]):
 
 
 class DeserializerByTopic(Deserializer[Any]):
-    """Uses the deserializer of each record's topic."""
+    """A deserializer that uses a different deserializer for each topic.
+
+    Args:
+        deserializers: A function or `Deserializer` for each topic name.
+    """
 
     def __init__(self, deserializers: Mapping[str, _AnyDeserializer]) -> None:
         self._deserializers = dict(deserializers)
 
     async def prepare(self, payloads: Iterable[bytes], context: SerializationContext) -> None:
-        """Raises ConfigError for a topic that is not listed, whose records are then not skipped."""
+        """Call `prepare` on the topic's deserializer.
+
+        Args:
+            payloads: The keys or values that will be deserialized.
+            context: Their topic and field.
+
+        Raises:
+            ConfigError: There is no deserializer for the topic. Its records are not skipped.
+        """
         chosen = self._deserializers.get(context.topic)
         if chosen is None:
             raise ConfigError(f"no {context.field} deserializer for topic {context.topic}")
@@ -62,14 +96,25 @@ class DeserializerByTopic(Deserializer[Any]):
         headers: Sequence[tuple[str, bytes | None]],
         context: SerializationContext,
     ) -> bytes:
-        """What the topic's deserializer makes of them."""
+        """Return the result of `with_headers` of the topic's deserializer.
+
+        Args:
+            data: The key or value.
+            headers: The record's headers.
+            context: The topic and the field.
+        """
         chosen = self._deserializers.get(context.topic)
         if isinstance(chosen, Deserializer):
             return chosen.with_headers(data, headers, context)
         return data
 
     def deserialize(self, data: bytes, context: SerializationContext) -> Any:
-        """What the topic's deserializer returns."""
+        """Convert a key or value with the topic's deserializer, and return the result.
+
+        Args:
+            data: The key or value.
+            context: Its topic and field.
+        """
         chosen = self._deserializers[context.topic]
         return (
             chosen.deserialize(data, context) if isinstance(chosen, Deserializer) else chosen(data)

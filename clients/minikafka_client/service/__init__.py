@@ -1,11 +1,12 @@
-"""A loop for services: records in, a handler called for each, finished work committed.
+"""Runs a handler for each consumed record, and commits the finished records.
 
     Consumer ──> Scheduler (order, concurrency) ──> RecordProcessor (handler, retry, dead letter)
         ^            │
-        └── commit ── PartitionWindow (what is finished without a gap)
+        └── commit ── PartitionWindow (the offset below which all records are finished)
 
-On a queue, `ShareService` and its `QueueWorkers` take the place of scheduler and windows. Both use
-only the public interface of the consumers and the producer. See docs/client/services.md.
+For a share group, `ShareService` and its `QueueWorkers` replace the scheduler and the windows. Both
+services use only the public interfaces of the consumers and the producer. See
+docs/client/services.md.
 """
 
 from minikafka_client.service.health import Health

@@ -1,8 +1,9 @@
-"""Writes the records that cannot be handled to a topic, with their origin and the cause.
+"""Writes records that cannot be handled to a dead-letter topic, with their origin and error.
 
-A topic's max.message.bytes counts compressed bytes, and a record may have only just fitted its own
-topic. So letters are compressed, and one that is still too large gives up what was added to it.
-Key, value and the original headers are never cut.
+A topic's `max.message.bytes` applies to the compressed size, and a record may have barely fitted
+into its own topic. Dead letters are therefore compressed, and the added headers are dropped from a
+dead letter that is still too large. The key, the value and the original headers are never
+truncated.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _ORIGIN: Final = ("topic", "partition", "offset")
 
 
 class DeadLetters:
-    """Owns the producer of dead letters; `options` are that producer's."""
+    """Writes dead letters with a separate producer, which is created with `options`."""
 
     def __init__(
         self, bootstrap: str | list[str], topic: str, group: str, options: Mapping[str, Any]
@@ -40,7 +41,7 @@ class DeadLetters:
         self.topic = topic
         self._bootstrap = bootstrap
         self._group = group
-        # The service's windows bound what is held.
+        # The service already limits the records in progress, so the buffer needs no tighter limit.
         self._options = {**options, "buffer_bytes": DECOMPRESSED_LIMIT_BYTES}
         self.producer = self._new_producer(compression="gzip")
 
@@ -53,7 +54,7 @@ class DeadLetters:
         consumer_options: Mapping[str, Any],
         max_request_bytes: int | None,
     ) -> DeadLetters | None:
-        """None without a topic. The producer connects as the consumer does."""
+        """Return a writer with the consumer's connection options, or None if `topic` is None."""
         if topic is None:
             return None
         shared = {
@@ -64,7 +65,10 @@ class DeadLetters:
     async def send(
         self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context
     ) -> None:
-        """Write the original bytes and headers, in the context `trace`. Raises ClientError."""
+        """Write a record's original bytes and headers, plus headers that describe the failure.
+
+        The record is sent in the context `trace`. Raise ClientError if it cannot be written.
+        """
         facts = {
             "topic": record.topic,
             "partition": record.partition,
@@ -85,7 +89,10 @@ class DeadLetters:
     async def _write_smaller(
         self, record: ConsumerRecord, facts: Mapping[str, object], trace: Context
     ) -> None:
-        """Rare, so each try has a producer of its own, with the codec that suits this record."""
+        """Retry an oversized dead letter with the best codec, and then with fewer added headers.
+
+        This is rare, so each attempt uses a new producer.
+        """
         compression = _best_codec(record)
         for names in (tuple(facts), _ORIGIN, ()):
             tracer = self._options.get("tracer") if names else None
@@ -128,16 +135,16 @@ class DeadLetters:
         except BrokerError as refusal:
             if refusal.code is not ErrorCode.INVALID_RECORD or record.key is not None:
                 raise
-            key = _origin(record).encode()  # a compacted topic takes no record without one
+            key = _origin(record).encode()  # A compacted topic rejects records without a key.
             await trace.run(send, self.topic, record.value, key=key, headers=headers)
 
     def _new_producer(self, **options: Any) -> Producer:
-        # Failures are raised by `send`; the producer would log them as well.
+        # `send` raises failures, so the empty hook stops the producer from logging them as well.
         return Producer(self._bootstrap, on_failure=lambda *_: None, **self._options | options)
 
 
 def leaves(error: BaseException) -> Iterator[BaseException]:
-    """The error itself, or all that an exception group holds."""
+    """Yield the error itself, or all errors nested in an exception group."""
     if isinstance(error, BaseExceptionGroup):
         for each in error.exceptions:
             yield from leaves(each)
@@ -146,9 +153,10 @@ def leaves(error: BaseException) -> Iterator[BaseException]:
 
 
 def _message(error: BaseException) -> str:
-    if isinstance(error, BaseExceptionGroup):  # whose own text only counts its errors
+    if isinstance(error, BaseExceptionGroup):  # A group's own message only counts its errors.
         return "; ".join(f"{type(each).__name__}: {_message(each)}" for each in leaves(error))
-    return str(TracebackException.from_exception(error, limit=0))  # survives a broken __str__
+    # This works even if the exception's `__str__` raises.
+    return str(TracebackException.from_exception(error, limit=0))
 
 
 def _origin(record: ConsumerRecord) -> str:
@@ -156,7 +164,7 @@ def _origin(record: ConsumerRecord) -> str:
 
 
 def _best_codec(record: ConsumerRecord) -> str | None:
-    """The installed codec that makes the record smallest; None if none makes it smaller."""
+    """Return the installed codec that compresses the record best, or None if none helps."""
     parts = [record.key, record.value, *(value for _, value in record.headers)]
     data = b"".join(part for part in parts if part)
     sizes: dict[str | None, int] = {None: len(data)}

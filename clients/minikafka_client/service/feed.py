@@ -1,4 +1,4 @@
-"""The service's side of its consumer: reading, flow control, commits and rebalances."""
+"""Drives a service's consumer: reading, flow control, commits and rebalances."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _RESUME_BELOW_FILL: Final = 0.5
 
 @dataclass(frozen=True)
 class FeedSettings:
-    """The arguments of `Service` with the same names."""
+    """The validated reading and commit options that `Service` documents."""
 
     order: Order
     max_pending: int
@@ -48,10 +48,10 @@ class FeedSettings:
 
 
 class Feed:
-    """Owns the consumer and a window for each of its partitions.
+    """Feeds a consumer's records to the scheduler, with one window for each partition.
 
-    `make_consumer` takes the consumer's options. The application's rebalance hooks among `options`
-    are called while no handler runs for the partitions concerned.
+    `make_consumer` is called with the consumer's options. The application's rebalance hooks in
+    `options` are called while no handler is running for the affected partitions.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class Feed:
     ) -> None:
         self.windows: dict[tuple[str, int], PartitionWindow] = {}
         self.problem: str | None = None
-        """Why the last exchange with the group's coordinator failed."""
+        """The reason why the last request to the group's coordinator failed, or None."""
         self._settings = settings
         self._scheduler = scheduler
         hooks = {"on_assigned": self._assigned, "on_revoked": self._revoked, "on_lost": self._lost}
@@ -78,7 +78,10 @@ class Feed:
     # --- reading
 
     async def read(self) -> None:
-        """Submit records until the consumer is stopped. Raises its errors unless retriable."""
+        """Submit records to the scheduler until the consumer is stopped.
+
+        The consumer's retriable errors are logged, and its other errors are raised.
+        """
         while True:
             try:
                 async for record in self.consumer:
@@ -94,17 +97,16 @@ class Feed:
                 logger.warning("reading goes on after: %s", error)
 
     def resume_if_room(self, window: PartitionWindow) -> None:
-        """Read a paused partition again once its window has emptied enough."""
+        """Resume a paused partition once its window is at most half full."""
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
             if window.place in self.consumer.assignment:
                 self.consumer.resume(window.place)
 
     def lag(self) -> dict[TopicPartition, int]:
-        """See `Service.lag`."""
         lags = {}
         for window in [*self.windows.values()]:
-            # Seen from another thread, the partition may be gone at any moment.
+            # When another thread calls this, the partition may be revoked at any moment.
             with contextlib.suppress(ConfigError, Closed):
                 if (unread := self.consumer.lag(window.place)) is not None:
                     lags[window.place] = unread + window.unfinished_count
@@ -113,7 +115,11 @@ class Feed:
     # --- commits
 
     async def commit_periodically(self) -> None:
-        """With nothing to commit, it probes the coordinator, so that `problem` stays current."""
+        """Commit the finished offsets at each commit interval.
+
+        When there is nothing to commit, probe the coordinator instead, so that `problem` stays
+        current.
+        """
         now = asyncio.get_running_loop().time
         last_contact = now()
         while True:
@@ -132,7 +138,7 @@ class Feed:
                 self.problem = str(error)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
-        """Returns whether there was anything new. Raises ClientError."""
+        """Commit the windows' finished offsets, and return whether any of them was new."""
         for window in windows:
             await self._follow_position(window)
         offsets = {
@@ -150,7 +156,7 @@ class Feed:
         return bool(offsets)
 
     async def _follow_position(self, window: PartitionWindow) -> None:
-        """An idle partition is finished up to its position, past any transaction markers."""
+        """Advance an idle window to the consumer's position, which is past transaction markers."""
         consumer, place = self.consumer, window.place
         if not window.jobs and place in consumer.assignment and consumer.lag(place) is not None:
             position = await consumer.position(place, _COORDINATOR_TIMEOUT_MS)
@@ -167,7 +173,7 @@ class Feed:
 
     async def _revoked(self, places: list[TopicPartition]) -> None:
         windows = [self.windows[place] for place in places]
-        # The hook and the commit that follow the drain must fit into the rebalance, too.
+        # The hook and the commit after the drain must also fit into the rebalance timeout.
         drain_ms = min(self._settings.drain_timeout_ms, self._rebalance_timeout_ms / 2)
         try:
             await self._scheduler.drain(windows, drain_ms / 1000)

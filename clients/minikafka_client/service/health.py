@@ -1,6 +1,7 @@
-"""What a service tells a probe. Any thread may ask, also while the event loop is blocked.
+"""Determines a service's health for readiness and liveness probes.
 
-So nothing here waits for the loop, and containers are copied in one step before they are walked.
+Any thread may query the health, even while the event loop is blocked. Nothing in this module waits
+for the loop, and containers are copied atomically before they are iterated.
 """
 
 from __future__ import annotations
@@ -18,45 +19,54 @@ State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", 
 
 _PULSE_S: Final = 1.0
 _FAILING_FOR_S: Final = 3.0
-"""A leader that moves makes fetches fail for less than this."""
+"""Fetches must fail for this long to count, because a leader change makes them fail briefly."""
 
 
 class Health(NamedTuple):
-    """A snapshot for a readiness or liveness probe; `_asdict()` can be dumped as JSON."""
+    """A snapshot of a service's condition. `_asdict()` returns a dict that can be dumped as JSON.
+
+    Attributes:
+        healthy: Whether the service is running, can reach its group's coordinator, and has no stuck
+            record or partition.
+        state: `new`, `starting`, `running`, `draining`, `stopped` or `failed`.
+        problem: A description of what is wrong, or None.
+        assignment: The partitions that are assigned to the service.
+        lag: The sum of the service's `lag()` over all partitions.
+        in_progress: The number of records that are being handled or are waiting for a retry.
+    """
 
     healthy: bool
-    """Running, in contact with the group's coordinator, and no partition stands still."""
     state: State
     problem: str | None
     assignment: list[TopicPartition]
     lag: int
     in_progress: int
-    """Records whose handler runs or waits for a retry."""
 
 
 class Watchdog:
-    """Decides whether something has stood still for too long."""
+    """Detects a record, a partition or an event loop that has made no progress for too long."""
 
     def __init__(self, stuck_after_s: float) -> None:
         self._stuck_after_s = stuck_after_s
         self._pulse: tuple[asyncio.AbstractEventLoop, float, float] | None = None
-        """The loop, its time and the real time when it was last seen to run."""
+        """The event loop, with the loop time and the real time at which it last ran."""
 
     async def run(self) -> None:
-        """Note regularly that the loop runs, until cancelled."""
+        """Record once per second that the event loop is running, until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             self._pulse = (loop, loop.time(), real_time_s())
             await asyncio.sleep(_PULSE_S)
 
     def problem(self, jobs: Sequence[Work], stalls: Mapping[TopicPartition, Stall]) -> str | None:
-        """The first of: a record among `jobs`, a partition, the event loop."""
+        """Describe the first stuck job, partition or event loop, or return None."""
         if self._pulse is None:
             return None
         loop, pulse, real_pulse = self._pulse
         if asyncio._get_running_loop() is loop:
             now, blocked_s = loop.time(), 0.0
-        else:  # uvloop's clock stands still with the loop
+        # uvloop's clock stops while the loop is blocked, so another thread must use real time.
+        else:
             since_s = real_time_s() - real_pulse
             now, blocked_s = pulse + since_s, since_s - 2 * _PULSE_S
         oldest = min(jobs, key=lambda job: job.started, default=None)

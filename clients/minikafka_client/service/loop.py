@@ -1,4 +1,4 @@
-"""The life of a service from start to shutdown, whether it reads a consumer group or a queue."""
+"""The lifecycle that `Service` and `ShareService` share, from startup to shutdown."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ class _Client(Protocol):
 
 
 class Condition(NamedTuple):
-    """What a service's health is judged by; `problem` concerns its contact with the brokers."""
+    """The facts from which a service's health is computed.
+
+    `problem` describes a failure to communicate with the brokers.
+    """
 
     problem: str | None
     in_progress: Sequence[Work]
@@ -41,7 +44,7 @@ class Condition(NamedTuple):
 
 
 class ServiceLoop(ABC):
-    """Owns the service's state. A subclass sets `_consumer`, reads from it, and drains."""
+    """The base class of the services. A subclass sets `_consumer`, reads from it, and drains."""
 
     _consumer: _Client
 
@@ -64,11 +67,17 @@ class ServiceLoop(ABC):
         self._failure: BaseException | None = None
 
     async def run(self) -> None:
-        """Serve until `stop` or a stop signal, then drain, commit and leave the group.
+        """Handle records until `stop` is called or a stop signal arrives, and then shut down.
 
-        That takes at most `drain_timeout_ms` plus `close_timeout_ms`. Cancelling this call or a
-        second signal skips the drain. Raises what has stopped the service: HandlerError,
-        DeserializationError, or a ClientError of the start or that is not retriable.
+        The shutdown finishes the records in progress, commits and leaves the group. It takes at
+        most `drain_timeout_ms` plus `close_timeout_ms`. Cancelling this call, or sending a second
+        signal, skips the wait for the records in progress.
+
+        Raises:
+            HandlerError: A `Service` without a dead-letter topic ran out of attempts for a record.
+            DeserializationError: A `Service` without a dead-letter topic read an unreadable record.
+            Closed: The service has already been run.
+            ClientError: The service could not start, or hit an error that is not retriable.
         """
         if self._state != "new":
             raise Closed("a Service runs only once")
@@ -82,9 +91,9 @@ class ServiceLoop(ABC):
             raise self._failure
 
     def stop(self) -> None:
-        """Begin an orderly shutdown; `run` returns when it is over.
+        """Begin a graceful shutdown. `run` returns when the shutdown is complete.
 
-        A handler or another thread may call this.
+        This method is thread-safe, and a handler may call it.
         """
         if self._loop is None:
             self._stop()
@@ -92,7 +101,7 @@ class ServiceLoop(ABC):
             call_in_loop(self._loop, self._stop)
 
     def health(self) -> Health:
-        """The current condition, without any request. Any thread may ask."""
+        """Return the service's current `Health`. This sends no request and is thread-safe."""
         state, (problem, jobs, stalls, assignment) = self._state, self._condition()
         if self._failure is not None:
             problem = str(self._failure)
@@ -102,36 +111,38 @@ class ServiceLoop(ABC):
         return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
 
     def metrics(self) -> dict[str, float]:
-        """The consumer's metrics and the handler's, by name."""
+        """Return the metrics of the consumer and of the handler, by name."""
         return self._consumer.metrics() | self._processor.metrics.snapshot()
 
     @abstractmethod
     def lag(self) -> dict[TopicPartition, int]:
-        """The records that are not finished, by partition."""
+        """Return the number of unfinished records in each partition."""
 
     @abstractmethod
     def _condition(self) -> Condition:
-        """Any thread may ask."""
+        """Return the facts for `health`. This must be thread-safe."""
 
     @abstractmethod
     async def _read(self, scope: Scope) -> None:
-        """Have records handled until the drain begins; the consumer is started."""
+        """Read and handle records until the drain begins. The consumer is already started."""
 
     @abstractmethod
     def _begin_drain(self, timeout_s: float) -> None:
-        """Take no more records. A later call may shorten the time that is left."""
+        """Stop reading new records. A later call may shorten the remaining time."""
 
     @abstractmethod
     async def _drain(self, timeout_s: float) -> None:
-        """Finish what has started within the timeout, and cancel the rest."""
+        """Wait up to `timeout_s` for the records in progress, and then cancel the rest."""
 
     async def _serve(self) -> None:
         scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
         async with AsyncExitStack() as shutdown:
             if dead_letters is not None:
-                # No flush: the record of an unacknowledged dead letter is not finished.
+                # Do not flush, because a record with an unacknowledged dead letter is not committed
+                # anyway.
                 shutdown.push_async_callback(dead_letters.producer.close, 0)
-            shutdown.push_async_callback(self._consumer.close)  # commits
+            # Closing the consumer commits the finished records.
+            shutdown.push_async_callback(self._consumer.close)
             shutdown.push_async_callback(scope.close)
             shutdown.push_async_callback(self._drain, 0)
             shutdown.callback(self._stop)

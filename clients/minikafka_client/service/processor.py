@@ -1,4 +1,4 @@
-"""One attempt at a record: deserialize it, call the handler, and decide what a failure leads to."""
+"""Makes one attempt at a record: deserializes it, calls the handler, and handles a failure."""
 
 from __future__ import annotations
 
@@ -27,19 +27,28 @@ from minikafka_client.service.work import Work
 logger = logging.getLogger(__name__)
 
 Handler: TypeAlias = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
-"""A record is finished when its handler returns."""
+"""A plain or async function that processes one record. The record is finished when it returns."""
 
 _LONG_CALL_S: Final = 0.02
 _CATCH_UP_S: Final = 0.005
-"""What the loop is given after a long call of a plain function. A heartbeat takes several turns."""
+"""The time that the event loop gets after a slow call of a plain handler. A heartbeat needs several
+event loop iterations.
+"""
 
 
 @dataclass(frozen=True)
 class Retry:
-    """How often a handler is called for one record; `attempts=None` is without limit.
+    """The policy for retrying a record whose handler raised an exception.
 
-    The backoff doubles from `backoff_ms` to `backoff_max_ms`, with jitter. Exceptions of the types
-    in `give_up_on` are not retried, also if they come within an ExceptionGroup.
+    Attributes:
+        attempts: The maximum number of handler calls for one record, including the first. None
+            means no limit. Defaults to 5.
+        backoff_ms: The delay before the first retry. It doubles with each retry, with jitter.
+        backoff_max_ms: The upper limit of the delay.
+        give_up_on: The exception types that are never retried, even inside an ExceptionGroup.
+
+    Raises:
+        ConfigError: A number is out of range.
     """
 
     attempts: int | None = 5
@@ -54,7 +63,12 @@ class Retry:
         at_least("backoff_max_ms", self.backoff_max_ms, self.backoff_ms)
 
     def allows(self, attempts: int, error: BaseException | None) -> bool:
-        """Whether to try again after this many attempts."""
+        """Return whether a record should be tried again.
+
+        Args:
+            attempts: The number of attempts that have failed so far.
+            error: The exception of the latest attempt, or None.
+        """
         exhausted = self.attempts is not None and attempts >= self.attempts
         causes = () if error is None else (error, *leaves(error))
         return not exhausted and not any(isinstance(each, self.give_up_on) for each in causes)
@@ -63,7 +77,7 @@ class Retry:
 def handler_tracer(
     bootstrap: str | list[str], group: str, options: Mapping[str, Any]
 ) -> Tracer | None:
-    """The tracer among a consumer's options, told whose spans it makes."""
+    """Return the `tracer` option, bound to the client id and the group if it records spans."""
     tracer: Tracer | None = options.get("tracer")
     if not records_spans(tracer):
         return tracer
@@ -73,7 +87,7 @@ def handler_tracer(
 
 @dataclass(kw_only=True)
 class RecordProcessor:
-    """The application's handler, and the policy around it."""
+    """Calls the application's handler, with deserialization, retries and dead letters."""
 
     handler: Handler[Any, Any]
     timeout_ms: float | None
@@ -102,10 +116,10 @@ class RecordProcessor:
         self._latency = self.metrics.latency("handler-latency")
 
     async def attempt(self, job: Work) -> float | None:
-        """None if the job is finished, else the seconds until its next attempt.
+        """Make one attempt. Return None if the job is finished, or the seconds until its retry.
 
-        Raises HandlerError or DeserializationError if there is no dead-letter topic, errors of that
-        topic or of a schema registry that are not retriable, and NeverRuns.
+        Without a dead-letter topic, raise the final HandlerError or DeserializationError. Also
+        raise NeverRuns, and non-retriable errors of the dead-letter topic or the schema registry.
         """
         try:
             if job.failure is None:
@@ -133,7 +147,10 @@ class RecordProcessor:
         return delay_s
 
     async def _handle(self, job: Work) -> None:
-        """Sets `job.failure` if the record is hopeless; raises HandlerError if it is not."""
+        """Deserialize the record and call the handler.
+
+        Raise HandlerError if the record should be retried. Set `job.failure` if it should not.
+        """
         record = job.record
         try:
             if (deserializer := self.deserializer) is not None:
@@ -146,7 +163,7 @@ class RecordProcessor:
         except DeserializationError as error:
             job.failure = error
             with contextlib.suppress(DeserializationError), self._span(job, job.record):
-                raise  # for the span to record it
+                raise  # Raise inside the span so that the tracer records the error.
         except HandlerError as error:
             if self.retry.allows(job.attempts, error.__cause__):
                 raise
@@ -177,8 +194,8 @@ class RecordProcessor:
         except NeverRuns:
             raise
         except (Exception, asyncio.CancelledError) as error:
-            # `Task.cancelling` cannot tell whose cancellation it was: a handler's own timeout
-            # raises it for good, and before Python 3.13 so does a TaskGroup that fails.
+            # `Task.cancelling` cannot identify the source of a cancellation. A handler's own
+            # timeout can leave the count raised, and so can a failing TaskGroup before Python 3.13.
             if job.is_abandoned:
                 raise asyncio.CancelledError from error
             raise HandlerError(job.record, job.attempts, error) from error
@@ -186,7 +203,10 @@ class RecordProcessor:
         self._latency.record(now() - began)
 
     async def _call_in_time(self, record: ConsumerRecord[Any, Any]) -> None:
-        """Raises TimeoutError also if the handler swallows or mistakes the cancellation."""
+        """Call the handler, and raise TimeoutError if it exceeds the handler timeout.
+
+        The error is raised even if the handler suppresses or re-raises the cancellation.
+        """
         timeout = asyncio.timeout(self.timeout_ms and self.timeout_ms / 1000)
         try:
             async with timeout:
@@ -198,7 +218,10 @@ class RecordProcessor:
             raise TimeoutError(f"the handler took more than {self.timeout_ms:g} ms")
 
     def _call(self, record: ConsumerRecord[Any, Any]) -> object:
-        """Plain functions that ran back to back would starve heartbeats and commits."""
+        """Call the handler, and briefly hold back other calls if it blocked the event loop.
+
+        Slow plain functions that ran back to back would starve heartbeats and commits.
+        """
         began = real_time_s()
         try:
             return self.handler(record)
@@ -208,8 +231,8 @@ class RecordProcessor:
                 asyncio.get_running_loop().call_later(_CATCH_UP_S, self._caught_up.set)
 
     async def _give_up(self, job: Work, failure: ClientError) -> None:
-        # If the application is cancelling all its tasks, the record is not to blame: this lets
-        # `Service.run` hear of it, and abandon the job.
+        # If the application is cancelling all its tasks, the record is not at fault. Yielding lets
+        # `Service.run` notice the cancellation and abandon the job.
         await yield_to_loop()
         if self.dead_letters is None:
             failure.add_note("Pass dead_letter_topic= to set such records aside and go on.")

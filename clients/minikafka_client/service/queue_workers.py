@@ -1,7 +1,7 @@
-"""Runs the handler for the records of a queue, and tells the leader what became of each.
+"""Runs the handler for the records of a share group, and acknowledges each record.
 
-One delivery is one attempt of the handler. Other obstacles, such as a schema registry or a
-dead-letter topic that does not answer, are waited out under the record's lock.
+Each delivery of a record is one attempt of the handler. Other failures, such as an unavailable
+schema registry or dead-letter topic, are retried while the record stays locked.
 """
 
 from __future__ import annotations
@@ -25,14 +25,15 @@ from minikafka_client.share import ShareConsumer, ShareRecord
 logger = logging.getLogger(__name__)
 
 _UNWIND_S: Final = 0.1
-"""How long a cancelled handler is awaited."""
+"""How long to wait for a cancelled handler to exit."""
 _LAST_LETTERS_S: Final = 2.0
 
 
 class QueueWorkers:
-    """Owns the records in progress. One that waits out a backoff takes no slot of `concurrency`.
+    """Tracks the records in progress. A record in backoff does not count towards `concurrency`.
 
-    `delivery_limit` is the group's: a record that is released at that count is archived unseen.
+    `delivery_limit` is the group's limit. The broker archives a record that is released at that
+    delivery count instead of delivering it again.
     """
 
     def __init__(
@@ -46,7 +47,8 @@ class QueueWorkers:
         self._consumer = consumer
         self._processor = processor
         self._concurrency = concurrency
-        # Never closed: a handler that resists cancellation must not hold up the shutdown.
+        # This scope is never closed, so that a handler that ignores cancellation cannot block the
+        # shutdown.
         self._scope = Scope("minikafka-service", on_failure)
         self._random = random_source()
         self._tasks: dict[Work, asyncio.Task[None]] = {}
@@ -58,13 +60,13 @@ class QueueWorkers:
 
     @property
     def in_progress(self) -> list[Work]:
-        """The records that are in their handler, or wait for their release or dead letter."""
+        """The records that are being handled, or are waiting for their release or dead letter."""
         return [*self._tasks]
 
     async def read(self) -> None:
-        """Acquire no more records than can start, until the consumer is stopped and drained.
+        """Acquire records whenever handler slots are free, until the consumer is drained.
 
-        Raises its errors unless they are retriable.
+        The consumer's retriable errors are logged, and its other errors are raised.
         """
         self._scope.context, self._is_reading = copy_context(), True
         try:
@@ -96,7 +98,9 @@ class QueueWorkers:
             if not work.is_abandoned:
                 verdict(record)
         except asyncio.CancelledError:
-            if not work.is_abandoned:  # by the application: its lock would be renewed for ever
+            # The application cancelled the task. Without a release, the lock would be renewed
+            # forever.
+            if not work.is_abandoned:
                 self._consumer.release(record)
             raise
         finally:
@@ -115,7 +119,8 @@ class QueueWorkers:
             attempts = work.attempts
             try:
                 delay_s = await self._processor.attempt(work)
-            except (HandlerError, DeserializationError) as failure:  # there is no dead-letter topic
+            # These errors are raised only if there is no dead-letter topic.
+            except (HandlerError, DeserializationError) as failure:
                 logger.error("rejected: %s", failure, exc_info=failure.__cause__)
                 return consumer.reject
             if delay_s is None:
@@ -124,12 +129,12 @@ class QueueWorkers:
                 await asyncio.sleep(delay_s)
                 continue
             await self._back_off(work, delay_s)
-            # The count may have risen meanwhile, if the lock was lost and given again.
+            # The count may have risen during the backoff, if the lock was lost and acquired again.
             if record.delivery_count < self.delivery_limit:
                 return consumer.release
 
     async def _back_off(self, work: Work, delay_s: float) -> None:
-        """A released record comes again at once, so the delay is spent before the release."""
+        """Wait before releasing a record, because a released record is redelivered immediately."""
         self._backing_off.add(work)
         self._changed.set()
         with contextlib.suppress(TimeoutError):
@@ -137,10 +142,13 @@ class QueueWorkers:
                 await self._draining.wait()
         self._backing_off.discard(work)
 
-    # --- the end
+    # --- shutdown
 
     def begin_drain(self, timeout_s: float) -> None:
-        """Acquire nothing more. What is acquired is still handled, or it would lose a delivery."""
+        """Stop acquiring records, but still handle those that are already acquired.
+
+        Releasing them unhandled would use up one of their deliveries.
+        """
         self._consumer.stop(drain=True)
         deadline = asyncio.get_running_loop().time() + timeout_s
         self._drain_deadline = min(self._drain_deadline, deadline)
@@ -148,7 +156,10 @@ class QueueWorkers:
         self._changed.set()
 
     async def drain(self, timeout_s: float) -> None:
-        """Finish all within the timeout, and cancel the rest, which the consumer's end releases."""
+        """Wait up to `timeout_s` for the records in progress, and then cancel the rest.
+
+        Closing the consumer releases the cancelled records.
+        """
         self.begin_drain(timeout_s)
         with contextlib.suppress(TimeoutError):
             while timeout_s and (self._tasks or self._is_reading):
@@ -165,7 +176,7 @@ class QueueWorkers:
             await asyncio.gather(*map(self._abandon, unfinished))
 
     async def _abandon(self, work: Work) -> None:
-        """A record in its last delivery does not come again, so it is owed a dead letter."""
+        """Log an unfinished record, and write its dead letter if this was its last delivery."""
         record, letters = work.record, self._processor.dead_letters
         assert isinstance(record, ShareRecord), "it came from the share consumer"
         where = "{}-{} at offset {}".format(*record[:3])

@@ -1,8 +1,8 @@
-"""Runs jobs concurrently, oldest first, and winds partitions down.
+"""Runs jobs concurrently, oldest first, and drains partitions before they are given up.
 
-Only an offset below which everything is finished can be committed. So a partition that is drained
-also runs the jobs that newer ones have overtaken; otherwise its next owner would repeat the newer
-ones.
+An offset can be committed only if all records below it are finished. Draining a partition therefore
+also runs the older jobs that newer jobs have overtaken. Otherwise the next owner would repeat the
+newer jobs.
 """
 
 from __future__ import annotations
@@ -23,14 +23,15 @@ from minikafka_client.service.window import Job, PartitionWindow
 logger = logging.getLogger(__name__)
 
 _UNWIND_S: Final = 0.1
-"""How long a cancelled handler is awaited."""
+"""How long to wait for a cancelled handler to exit."""
 
 
 class Scheduler:
-    """Owns the jobs that are ready, running, or waiting for a retry (which takes no slot).
+    """Tracks the jobs that are ready, running, or waiting for a retry.
 
-    `attempt(job)` returns None when the job is finished, or the seconds until its next attempt;
-    what it raises goes to `on_failure`. `on_progress` is called after a job has finished.
+    Only running jobs count towards `concurrency`. `attempt(job)` returns None if the job is
+    finished, or the seconds until its next attempt. Its exceptions are passed to `on_failure`.
+    `on_progress` is called after each finished job.
     """
 
     def __init__(
@@ -43,7 +44,8 @@ class Scheduler:
         self._concurrency = concurrency
         self._attempt = attempt
         self._on_progress = on_progress
-        # Never closed: a handler that resists cancellation must not hold up the shutdown.
+        # This scope is never closed, so that a handler that ignores cancellation cannot block the
+        # shutdown.
         self._scope = Scope("minikafka-service", on_failure)
         self._numbers = count()
         self._ready: list[tuple[int, Job]] = []
@@ -53,21 +55,21 @@ class Scheduler:
 
     @property
     def in_progress(self) -> list[Job]:
-        """The jobs that run or wait for a retry."""
+        """The jobs that are running or waiting for a retry."""
         return [*self._running, *self._retries]
 
     def start(self) -> None:
-        """Every attempt begins with the context variables that the caller has now."""
+        """Capture the caller's context variables, which every attempt will start with."""
         self._scope.context = copy_context()
 
     def submit(self, window: PartitionWindow, record: ConsumerRecord) -> None:
-        """Handle the record when its turn comes."""
+        """Add a job for the record. It runs once its predecessors are done and a slot is free."""
         job = Job(number=next(self._numbers), record=record, window=window)
         if window.add(job):
             self._enqueue(job)
 
     def begin_drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Start no job beyond those already started, and no retry after the timeout."""
+        """Start no jobs newer than those already started, and no retries after `timeout_s`."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         for window in windows:
             window.stop_after(window.last_started)
@@ -75,7 +77,7 @@ class Scheduler:
         self._changed.set()
 
     async def drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Finish what has started within the timeout, and cancel the rest."""
+        """Wait up to `timeout_s` for the windows' started jobs, and then cancel the rest."""
         self.begin_drain(windows, timeout_s)
         try:
             with contextlib.suppress(TimeoutError):
@@ -128,7 +130,7 @@ class Scheduler:
         try:
             delay_s = await self._attempt(job)
             if job.is_abandoned:
-                return  # the handler has swallowed its cancellation, so its work may be cut short
+                return  # The handler suppressed its cancellation, so its work may be incomplete.
             if delay_s is not None:
                 timer = loop.call_later(delay_s, self._enqueue, job)
                 self._retries[job] = (loop.time() + delay_s, timer)

@@ -1,4 +1,4 @@
-"""The service loop on a consumer group: order by key, and commits of what is finished."""
+"""The service for consumer groups, which keeps records in order by key and commits offsets."""
 
 from __future__ import annotations
 
@@ -32,13 +32,46 @@ _REPLACED_OPTIONS: Final = {
 
 
 class Service(ServiceLoop, Generic[K, V]):
-    """Calls `handler` for each record of a consumer group, at least once. Durations are in ms.
+    """Calls a handler for each record of a consumer group, at least once. Start it with `run`.
 
-    Up to `concurrency` handlers run at a time; records with the same key run in order. A record
-    that still fails after `retry` goes to `dead_letter_topic`; without one, the service stops. At
-    most `max_pending` records of a partition are held beyond its oldest unfinished one.
-    `max_request_bytes` is for the producer of dead letters. Other options are the consumer's, with
-    `start="earliest"` by default. Raises ConfigError.
+    Only finished records are committed. A record can be handled again after a crash or a rebalance,
+    so the handler should be idempotent.
+
+    Args:
+        handler: A plain or async function that takes a `ConsumerRecord`. The record is finished
+            when the handler returns. A plain function runs on the event loop and blocks it.
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list.
+        *topics: The topics to read. Pass these or the `pattern` option.
+        group: The id of the consumer group. It is required.
+        key_deserializer: A function or `Deserializer` that converts keys. By default keys are
+            bytes.
+        value_deserializer: A function or `Deserializer` that converts values. By default values are
+            bytes.
+        concurrency: The maximum number of handlers that run at the same time.
+        order: Which records of a partition are handled strictly in order. `"key"` orders records
+            with the same key, `"partition"` orders all records, and `"none"` orders none.
+        retry: The policy for retrying a record whose handler raised. Defaults to five attempts.
+        dead_letter_topic: The topic for records that are unreadable or still fail after all
+            attempts. Without it, such a record stops the service.
+        handler_timeout_ms: The time after which a handler is cancelled, which counts as a failed
+            attempt. By default there is no limit.
+        drain_timeout_ms: How long records in progress may take to finish at shutdown. In a
+            rebalance, it is capped at half of `rebalance_timeout_ms`.
+        commit_interval_ms: The time between commits of the finished records.
+        stuck_after_ms: The time without progress after which `health` reports a record, a partition
+            or the event loop as stuck.
+        max_pending: The maximum number of records of a partition that are held in memory, counted
+            from its oldest unfinished record.
+        max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
+        stop_signals: The signals that begin a graceful shutdown. They are handled only if the
+            service runs in the main thread.
+        **options: The options of `Consumer`, except `auto_commit_ms` and
+            `on_deserialization_error`. Here `start` defaults to `"earliest"`.
+
+    Raises:
+        ConfigError: The group or the topics are missing, an option is invalid, or the service would
+            read its own dead-letter topic.
     """
 
     def __init__(
@@ -66,7 +99,8 @@ class Service(ServiceLoop, Generic[K, V]):
         settings = FeedSettings(order, max_pending, commit_interval_ms, drain_timeout_ms)
         bootstrap = bootstrap if isinstance(bootstrap, str) else list(bootstrap)
         names, options = topic_names(topics), _consumer_options(bootstrap, options)
-        group = options.pop("group", group)  # given under another client's name
+        # The group may have been passed under an alias such as `group_id`.
+        group = options.pop("group", group)
         check_subscription(group, names, options.get("pattern"), dead_letter_topic)
         processor = RecordProcessor(
             handler=handler,
@@ -85,7 +119,10 @@ class Service(ServiceLoop, Generic[K, V]):
         self._consumer = self._feed.consumer
 
     def lag(self) -> dict[TopicPartition, int]:
-        """The unread and unfinished records of each assigned partition, as of its last fetch."""
+        """Return the number of unread and unfinished records in each assigned partition.
+
+        The numbers are based on each partition's latest fetch. This method is thread-safe.
+        """
         return self._feed.lag()
 
     def _condition(self) -> Condition:
@@ -120,13 +157,27 @@ async def run(
     value_deserializer: DeserializerLike[V] | None = None,
     **options: Any,
 ) -> None:
-    """Short for `await Service(...).run()`, which describes the options."""
+    """Create a `Service` and run it until it receives a stop signal.
+
+    Args:
+        handler: A plain or async function that takes a `ConsumerRecord`.
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list.
+        *topics: The topics to read.
+        group: The id of the consumer group. It is required.
+        key_deserializer: A function or `Deserializer` that converts keys.
+        value_deserializer: A function or `Deserializer` that converts values.
+        **options: The other arguments of `Service`.
+
+    Raises:
+        ClientError: See `Service` and `Service.run`.
+    """
     options |= {"key_deserializer": key_deserializer, "value_deserializer": value_deserializer}
     await Service(handler, bootstrap, *topics, group=group, **options).run()
 
 
 def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> dict[str, Any]:
-    """The options under their native names, which the dead-letter producer needs as well."""
+    """Translate the options to the SDK's names, which the dead-letter producer also needs."""
     native = native_options(Consumer.__init__)
     options = translate_call("consumer", native, (bootstrap,), given)[1]
     for name, replacement in _REPLACED_OPTIONS.items():
@@ -138,7 +189,7 @@ def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> 
 def check_subscription(
     group: str, topics: Collection[str], pattern: str | None, dead_letter_topic: str | None
 ) -> None:
-    """Raises ConfigError."""
+    """Raise ConfigError if the group or the topics are missing, or include the dead letters."""
     compiled = topic_pattern(pattern)
     if not group or not (topics or compiled):
         raise ConfigError("a service needs a group, and topics or a pattern")

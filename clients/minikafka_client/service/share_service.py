@@ -1,4 +1,4 @@
-"""The service loop on a queue: a share group's records, in no order, each acknowledged alone."""
+"""The service for share groups, which handles records in any order and acknowledges each."""
 
 from __future__ import annotations
 
@@ -33,13 +33,42 @@ _LOOK_EVERY_S: Final = 5.0
 
 
 class ShareService(ServiceLoop, Generic[K, V]):
-    """Calls `handler` for the records of a share group, at least once. Durations are in ms.
+    """Calls a handler for each record of a share group, at least once. Start it with `run`.
 
-    A handler that returns accepts its record; one that raises releases it, after the backoff of
-    `retry`. After the last attempt, which is the group's `share.delivery.count.limit` unless
-    `retry` has fewer, the record goes to `dead_letter_topic`, if any, and is rejected. Locks are
-    renewed while a handler runs. The other options are those of `Service` and `ShareConsumer`.
-    Raises ConfigError.
+    If the handler returns, the record is accepted. If it raises, the record is released after a
+    backoff and delivered again, possibly to another member. After the last attempt the record is
+    rejected, and the service continues. Locks are renewed while a handler runs.
+
+    Args:
+        handler: A plain or async function that takes a `ShareRecord`. A plain function runs on the
+            event loop and blocks it.
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list.
+        *topics: The topics to read.
+        group: The id of the share group. It is required.
+        key_deserializer: A function or `Deserializer` that converts keys. By default keys are
+            bytes.
+        value_deserializer: A function or `Deserializer` that converts values. By default values are
+            bytes.
+        concurrency: The maximum number of handlers that run at the same time.
+        retry: The policy for retrying a record. The number of attempts is the group's
+            `share.delivery.count.limit`, unless the policy allows fewer.
+        dead_letter_topic: The topic to which a record is written before it is rejected. Without it,
+            the rejection is only logged.
+        handler_timeout_ms: The time after which a handler is cancelled, which counts as a failed
+            attempt. By default there is no limit.
+        drain_timeout_ms: How long records in progress may take to finish at shutdown.
+        stuck_after_ms: The time without progress after which `health` reports a record or the event
+            loop as stuck.
+        max_request_bytes: The `max_request_bytes` of the producer that writes dead letters.
+        stop_signals: The signals that begin a graceful shutdown. They are handled only if the
+            service runs in the main thread.
+        **options: The options of `ShareConsumer`, except `acknowledgement`. Here `max_hold_ms` is
+            unlimited by default.
+
+    Raises:
+        ConfigError: The group or the topics are missing, an option is invalid, or the service would
+            read its own dead-letter topic.
     """
 
     def __init__(
@@ -63,10 +92,12 @@ class ShareService(ServiceLoop, Generic[K, V]):
         at_least("concurrency", concurrency, 1)
         bootstrap = bootstrap if isinstance(bootstrap, str) else list(bootstrap)
         names, options = topic_names(topics), _consumer_options(bootstrap, options)
-        group = options.pop("group", group)  # given under another client's name
+        # The group may have been passed under an alias such as `group_id`.
+        group = options.pop("group", group)
         check_subscription(group, names, None, dead_letter_topic)
         processor = RecordProcessor(
-            handler=handler,  # type: ignore[arg-type]  # it is given the consumer's ShareRecord
+            # The processor passes the consumer's ShareRecord to the handler.
+            handler=handler,  # type: ignore[arg-type]
             timeout_ms=handler_timeout_ms,
             retry=retry,
             deserializer=RecordDeserializer.of(key_deserializer, value_deserializer),
@@ -84,7 +115,10 @@ class ShareService(ServiceLoop, Generic[K, V]):
         self._may_see_configs = True
 
     def lag(self) -> dict[TopicPartition, int]:
-        """The whole group's unfinished records, as of a few seconds ago."""
+        """Return the number of unfinished records in each partition, for the whole group.
+
+        The numbers are refreshed every five seconds. This method is thread-safe.
+        """
         return dict(self._backlog)
 
     def _condition(self) -> Condition:
@@ -104,7 +138,7 @@ class ShareService(ServiceLoop, Generic[K, V]):
 
     async def _watch_group(self) -> None:
         while True:
-            # What keeps these from being answered shows in the consumer's own requests.
+            # Errors are ignored here, because the consumer's own requests report the same problems.
             with contextlib.suppress(ClientError):
                 backlog = await self._queue.backlog()
                 self._backlog = {place: each.lag or 0 for place, each in backlog.items()}
@@ -113,7 +147,7 @@ class ShareService(ServiceLoop, Generic[K, V]):
                 await self._follow_limit()
 
     async def _follow_limit(self) -> None:
-        """Only who knows the limit can tell the last attempt. Raises ClientError."""
+        """Fetch the group's delivery limit, which determines a record's last attempt."""
         limit = None
         if self._may_see_configs:
             try:
@@ -130,10 +164,11 @@ class ShareService(ServiceLoop, Generic[K, V]):
 
 
 def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict[str, Any]:
-    """The options under their native names, which the dead-letter producer needs as well."""
+    """Translate the options to the SDK's names, which the dead-letter producer also needs."""
     native = native_options(ShareConsumer.__init__)
     options = translate_call("share consumer", native, (bootstrap,), given)[1]
     if "acknowledgement" in options:
         raise ConfigError("a service has no acknowledgement: its handler returns or raises")
-    # `handler_timeout_ms` bounds a job, and `stuck_after_ms` tells of one that hangs.
+    # Locks are renewed indefinitely, because `handler_timeout_ms` limits a job and `stuck_after_ms`
+    # reports a hanging one.
     return {"max_hold_ms": float("inf"), **options}

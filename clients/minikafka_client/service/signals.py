@@ -1,4 +1,4 @@
-"""Turns process signals into a call on the event loop, for any number of services at once."""
+"""Turns process signals into event loop callbacks, for any number of concurrent services."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 
 class _Handler:
-    """A link in the chain of one signal. `loop.add_signal_handler` would keep only the last."""
+    """One of a chain of handlers for a signal. `loop.add_signal_handler` would keep only one."""
 
     def __init__(self, number: signal.Signals, callback: Callable[[], None]) -> None:
         self.active = True
@@ -22,7 +22,8 @@ class _Handler:
         signal.signal(number, self)
 
     def __call__(self, number: int, frame: object) -> None:
-        if os.getpid() != self._pid:  # a forked worker, which `terminate()` must still end
+        # In a forked child, restore the previous handler so that `terminate()` still works.
+        if os.getpid() != self._pid:
             signal.signal(number, self.previous or signal.SIG_DFL)
             signal.raise_signal(number)
             return
@@ -34,7 +35,10 @@ class _Handler:
 
 @contextmanager
 def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], None]) -> Iterator[None]:
-    """Handle the signals within the block. Does nothing off the main thread, which gets none."""
+    """Call `callback` on the event loop for each of these signals while the block runs.
+
+    This does nothing outside the main thread, where Python cannot handle signals.
+    """
     is_main = threading.current_thread() is threading.main_thread()
     handlers = {number: _Handler(number, callback) for number in numbers if is_main}
     try:

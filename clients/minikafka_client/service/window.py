@@ -1,4 +1,4 @@
-"""The records of one partition between the oldest unfinished one and the last one read."""
+"""Tracks a partition's records from the oldest unfinished record to the last one read."""
 
 from __future__ import annotations
 
@@ -12,14 +12,17 @@ from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.service.work import Work
 
 Order: TypeAlias = Literal["key", "partition", "none"]
-"""Which records of a partition are handled one after the other."""
+"""Which records of a partition must be handled strictly in order."""
 
 _MAX_BYTES: Final = 8 << 20
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Job(Work):
-    """Work in a partition's order. Jobs are numbered as they are read: offsets can reset."""
+    """A record's work within a partition window.
+
+    Jobs are numbered in the order in which they are read, because offsets can jump backwards.
+    """
 
     number: int
     window: PartitionWindow
@@ -27,18 +30,18 @@ class Job(Work):
 
 
 class PartitionWindow:
-    """Knows which jobs may start, and up to which offset all are finished."""
+    """Decides which jobs of a partition may start, and which offset may be committed."""
 
     def __init__(self, place: TopicPartition, order: Order, max_records: int) -> None:
         self.place = place
         self.jobs: deque[Job] = deque()
         self.finished_offset: int | None = None
-        """The offset to commit."""
+        """The offset below which all records are finished, which is the offset to commit."""
         self.unfinished_count = 0
         self.committed_offset: int | None = None
         self.last_started = -1
         self.cutoff: float = inf
-        """No job with a higher number starts any more."""
+        """The highest number of a job that may still start."""
         self.drain_deadline = inf
         self.paused = False
         self._order = order
@@ -48,16 +51,16 @@ class PartitionWindow:
 
     @property
     def fill(self) -> float:
-        """1 or more when no further record should be read."""
+        """How full the window is. At 1 or more, the partition should be paused."""
         return max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
 
     @property
     def has_work(self) -> bool:
-        """Whether a job up to the cutoff is unfinished."""
+        """Whether any job with a number up to `cutoff` is unfinished."""
         return bool(self.jobs) and self.jobs[0].number <= self.cutoff
 
     def add(self, job: Job) -> bool:
-        """Returns whether the job may start, or must wait for an earlier one."""
+        """Add a job. Return True if it may start, or False if it must wait for an earlier job."""
         if not self.jobs:
             self.finished_offset = job.record.offset
         self.jobs.append(job)
@@ -68,7 +71,7 @@ class PartitionWindow:
         return len(lane) == 1
 
     def finish(self, job: Job) -> Job | None:
-        """Returns the job that waited for this one, if any."""
+        """Mark a job as finished, and return the job that was waiting for it, or None."""
         job.finished = True
         self.unfinished_count -= 1
         while self.jobs and self.jobs[0].finished:
@@ -84,7 +87,7 @@ class PartitionWindow:
         return None
 
     def stop_after(self, number: int) -> None:
-        """Lower the cutoff."""
+        """Prevent jobs with a higher number than `number` from starting."""
         self.cutoff = min(self.cutoff, number)
 
     def _lane_key(self, job: Job) -> Hashable:

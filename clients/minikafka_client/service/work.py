@@ -1,4 +1,4 @@
-"""What is known about the handling of one record, from its first attempt to its last."""
+"""The state of handling one record, from the first attempt to the last."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from minikafka_client.fetched import ConsumerRecord
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Work:
-    """`record` has the original bytes."""
+    """The progress of handling one record. `record` has the original, undecoded bytes."""
 
     record: ConsumerRecord
     attempts: int = 0
@@ -21,10 +21,12 @@ class Work:
     """The loop time of the first attempt."""
     backoff: Backoff | None = None
     failure: ClientError | None = None
-    """Why the record is given up; only its dead letter remains to be written."""
+    """The error that ended the attempts. Once it is set, only the dead letter remains to be
+    written.
+    """
     trace: Context | None = None
-    """The context within the tracer's span of the last attempt."""
+    """The context variables inside the tracing span of the last attempt."""
     obstacle: str | None = None
-    """Why it is not finished yet, unless its first attempt is still running."""
+    """The reason why the record is not finished yet, or None during its first attempt."""
     is_abandoned: bool = False
-    """The service has cancelled it. Any other cancellation is the application's own affair."""
+    """Whether the service itself has cancelled the work, as opposed to the application."""

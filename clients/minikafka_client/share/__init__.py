@@ -1,8 +1,9 @@
-"""The consumer of a share group (KIP-932): a topic read as a queue. See docs/client/queues.md.
+"""The share consumer (KIP-932), which reads topics as queues. See docs/client/queues.md.
 
-    membership ──> which partitions ──> a session for each leader <──> holdings <──> the application
+    membership ──> partitions ──> one session per leader <──> holdings <──> the application
 
-`holdings` and `batches` do no I/O. `runtime` wires the parts together, `consumer` is their face.
+`holdings` and `batches` do no I/O. `runtime` connects the parts, and `consumer` is the public
+interface.
 """
 
 from minikafka_client.share.consumer import ShareConsumer

@@ -1,4 +1,4 @@
-"""The records of a ShareFetch response, and acknowledgements as requests carry them."""
+"""Decodes the acquired records of a ShareFetch response, and encodes acknowledgements."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from minikafka_client.share.record import ShareRecord
 
 
 class AcknowledgeType(IntEnum):
-    """What a worker says of an offset (KIP-932, KIP-1222)."""
+    """The ways in which a share consumer can acknowledge an offset (KIP-932, KIP-1222)."""
 
     GAP = 0
     ACCEPT = 1
@@ -26,7 +26,10 @@ class AcknowledgeType(IntEnum):
 
 
 class Acquired(NamedTuple):
-    """`others` says what to answer for the acquired offsets that bring no record."""
+    """The records acquired from one partition.
+
+    `others` holds the acknowledgements to send for acquired offsets that have no readable record.
+    """
 
     records: list[ShareRecord]
     others: dict[int, AcknowledgeType]
@@ -34,10 +37,10 @@ class Acquired(NamedTuple):
 
 
 def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: bool) -> Acquired:
-    """A response has whole batches, of which only the acquired offsets are this worker's.
+    """Extract the acquired records from a response, which contains whole batches.
 
-    Markers and what compaction has removed are gaps. What cannot be read is released, never
-    called a gap, which would archive it.
+    Transaction markers and offsets that compaction has removed are acknowledged as gaps. Unreadable
+    records are released instead, because the broker would archive a gap.
     """
     ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
     lasts = [each.last_offset for each in ranges]
@@ -45,7 +48,8 @@ def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: boo
     others: dict[int, AcknowledgeType] = {}
     error: ClientError | None = None
     read_to = 0
-    view = memoryview(data.records or b"")  # type: ignore[arg-type]  # decoded records are bytes
+    # Decoded records are always bytes.
+    view = memoryview(data.records or b"")  # type: ignore[arg-type]
     try:
         for at, header in walk(view):
             first, end = header.base_offset, header.next_offset
@@ -92,7 +96,7 @@ def _delivered(batch: FetchedBatch, counts: Mapping[int, int]) -> list[ShareReco
 
 
 def acknowledgement_ranges(types: Mapping[int, AcknowledgeType]) -> list[list[int]]:
-    """[first offset, last offset, type] for each run of one type, in rising order."""
+    """Return [first offset, last offset, type] for each run of one type, in offset order."""
     ranges: list[list[int]] = []
     for offset, kind in sorted(types.items()):
         if ranges and ranges[-1][1:] == [offset - 1, kind]:

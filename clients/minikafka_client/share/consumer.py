@@ -1,4 +1,4 @@
-"""The share consumer's public interface. See docs/client/queues.md for what it promises.
+"""The share consumer's public interface. Its guarantees are described in docs/client/queues.md.
 
 async with ShareConsumer("localhost:9092", "jobs", group="workers") as consumer:
     async for record in consumer:
@@ -29,14 +29,40 @@ _DELIVERY_LIMIT: Final = "share.delivery.count.limit"
 
 
 class ShareConsumer(Generic[K, V]):
-    """A worker of a share group; use it as an async context manager. Durations are in ms.
+    """A member of a share group, which reads topics as queues. Use it with `async with`.
 
-    Each record goes to one worker at a time, which accepts, releases or rejects it. With
-    `acknowledgement="implicit"`, a loop accepts its record when it goes on to the next. Up to
-    `max_records` are acquired at a time, and their locks are renewed for `max_hold_ms`.
+    The broker locks each record for one member at a time. That member accepts, releases or rejects
+    the record. A record whose lock expires is delivered again. Share groups need minikafka, or
+    Apache Kafka 4.1 or later.
 
-    `start` sets the group's `share.auto.offset.reset`, for all its workers; without it a new
-    group begins where that config says, by default with what is written after its first read.
+    Args:
+        bootstrap: The brokers to contact first, as `"host:port"`, a comma-separated string or a
+            list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
+        *topics: The topics to read, as names or collections of names. Patterns are not supported.
+        group: The id of the share group. It is required.
+        start: Where the group starts in a partition that it has not read yet: `"earliest"`,
+            `"latest"`, or a duration such as `"by_duration:PT1H"`. This sets the group's
+            `share.auto.offset.reset` config for all members. By default the config is left alone,
+            and a new group skips the records written before its first read.
+        acknowledgement: With `"implicit"`, an `async for` loop accepts a record when it moves on to
+            the next. With `"explicit"`, call `accept`, `release` or `reject` for every record.
+        max_records: The maximum number of records to acquire with one fetch.
+        max_hold_ms: How long the lock of an unacknowledged record keeps being renewed.
+        acquire_mode: `"record_limit"` makes `max_records` a strict limit. `"batch_optimized"` lets
+            the broker exceed it to deliver whole batches (KIP-1206).
+        key_deserializer: A function or `Deserializer` that converts keys. By default keys are
+            bytes.
+        value_deserializer: A function or `Deserializer` that converts values. By default values are
+            bytes.
+        fetch_max_wait_ms: How long a broker waits for `fetch_min_bytes` before it responds.
+        fetch_min_bytes: The amount of data that a broker waits for.
+        fetch_max_bytes: The size limit of one response, 50 MiB by default.
+        check_crcs: Whether to verify the checksum of each batch.
+        client_rack: The consumer's rack, which is reported to the group's coordinator.
+        **options: The connection, security and timeout options in `CallOptions`.
+
+    Raises:
+        ConfigError: The group or the topics are missing, or an option is unknown or invalid.
     """
 
     @accepts_aliases("share consumer")
@@ -78,7 +104,7 @@ class ShareConsumer(Generic[K, V]):
         self._metrics = Metrics()
         self._runtime: ShareRuntime | None = None
 
-    # --- start and end
+    # --- lifecycle
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -88,26 +114,35 @@ class ShareConsumer(Generic[K, V]):
         await self.close()
 
     async def start(self) -> None:
-        """Connect, within `connect_timeout_ms`; the group is joined in the background.
+        """Connect and start joining the group in the background. Do nothing if already running.
 
-        Raises ClientError; BrokerError(UNSUPPORTED_VERSION) before Kafka 4.1.
+        Raises:
+            Timeout: The consumer could not start within `connect_timeout_ms`.
+            AuthenticationError: The TLS handshake or SASL authentication failed.
+            BrokerError: The broker is older than Kafka 4.1 (`UNSUPPORTED_VERSION`), or it refused
+                to read or set the group's config for the `start` option.
         """
         if self._runtime is None or self._runtime.cluster.closed:
             self._runtime = ShareRuntime(Cluster(self._config, self._metrics), self._settings)
             await self._runtime.start()
 
     def stop(self, *, drain: bool = False) -> None:
-        """End every loop after its current record. Any thread may call it.
+        """Make every `async for` loop exit after its current record. This method is thread-safe.
 
-        With `drain` they first get what is acquired already, which spares it a delivery.
+        Args:
+            drain: Whether the loops first receive the records that are already acquired. Otherwise
+                those records are released, which uses up one of their deliveries.
         """
         if self._runtime is not None:
             self._runtime.reader.stop(drain=drain)
 
     async def close(self, timeout_ms: float | None = None) -> None:
-        """End all loops, send the acknowledgements, release all else, leave and disconnect.
+        """Stop all loops, send pending acknowledgements, leave the group and disconnect.
 
-        Takes at most `timeout_ms`, by default `close_timeout_ms`. A ClientError is only logged.
+        Records that are not acknowledged are released. A ClientError in these steps is only logged.
+
+        Args:
+            timeout_ms: The time limit for closing. Defaults to `close_timeout_ms`.
         """
         if self._runtime is not None and not self._runtime.cluster.closed:
             limit_ms = self._config.close_timeout_ms if timeout_ms is None else timeout_ms
@@ -116,47 +151,106 @@ class ShareConsumer(Generic[K, V]):
     # --- records
 
     def __aiter__(self) -> AsyncIterator[ShareRecord[K, V]]:
-        """The records, until `stop` or `close`."""
+        """Iterate over the records until `stop` or `close` is called. See `records`."""
         return self.records()
 
     def records(self, timeout_ms: float | None = None) -> AsyncIterator[ShareRecord[K, V]]:
-        """The records, until `stop` or `close`, or until none comes for `timeout_ms`.
+        """Iterate over the records until `stop` or `close` is called.
 
-        The record at which a loop is left is not accepted. Raises what has failed in the
-        background, and DeserializationError for a record that it releases. Unless `failure` is
-        set, a new loop goes on.
+        If a loop exits by `break` or an exception, its current record is not accepted implicitly.
+        Errors are raised by the iteration. Unless `failure` is set, you can start a new loop after
+        an error.
+
+        Args:
+            timeout_ms: End the iteration when no record has arrived for this long. By default it
+                waits indefinitely.
+
+        Returns:
+            An async iterator of records.
+
+        Raises:
+            DeserializationError: A record is unreadable. The record has been released.
+            Closed: The consumer is closed or has not been started.
+            ClientError: A background task failed, for example a fetch or a heartbeat.
         """
         return self._open.reader.records(timeout_ms)
 
     async def next_batch(
         self, timeout_ms: float | None = None, *, max_records: int | None = None
     ) -> list[ShareRecord[K, V]]:
-        """Records that the caller must acknowledge; none after `timeout_ms` or `stop`.
+        """Wait for records and return those that are available.
 
-        Raises as `records`, and Closed.
+        You must acknowledge each of these records, even with implicit acknowledgement.
+
+        Args:
+            timeout_ms: How long to wait. By default the call waits indefinitely.
+            max_records: The maximum number of records to return. Defaults to the consumer's
+                `max_records`.
+
+        Returns:
+            The records, or an empty list after the timeout or after `stop`.
+
+        Raises:
+            ClientError: See `records`.
         """
         count = self._settings.max_records if max_records is None else max_records
         at_least("max_records", count, 1)
         return await self._open.reader.next_batch(count, timeout_ms)
 
-    # --- acknowledgements: sent in the background; the first one of a record counts
+    # --- acknowledgements
 
     def accept(self, record: ConsumerRecord[Any, Any]) -> None:
-        """The record is done."""
+        """Acknowledge a record as processed, so that it is not delivered again.
+
+        Acknowledgements are sent in the background. Call `commit` to wait for them. Only the first
+        acknowledgement of a record counts.
+
+        Args:
+            record: A record that this consumer has returned.
+
+        Raises:
+            Closed: The consumer is closed or has not been started.
+        """
         self._open.reader.acknowledge(record, AcknowledgeType.ACCEPT)
 
     def release(self, record: ConsumerRecord[Any, Any]) -> None:
-        """Let it be delivered again, to any worker, unless this was its last delivery."""
+        """Give a record back, so that it is delivered again to any member of the group.
+
+        A record that has reached the group's delivery limit is archived instead. Only the first
+        acknowledgement of a record counts.
+
+        Args:
+            record: A record that this consumer has returned.
+
+        Raises:
+            Closed: The consumer is closed or has not been started.
+        """
         self._open.reader.acknowledge(record, AcknowledgeType.RELEASE)
 
     def reject(self, record: ConsumerRecord[Any, Any]) -> None:
-        """The record cannot be handled, and does not come again."""
+        """Acknowledge a record as unprocessable, so that it is never delivered again.
+
+        Only the first acknowledgement of a record counts.
+
+        Args:
+            record: A record that this consumer has returned.
+
+        Raises:
+            Closed: The consumer is closed or has not been started.
+        """
         self._open.reader.acknowledge(record, AcknowledgeType.REJECT)
 
     async def commit(self, timeout_ms: float | None = None) -> None:
-        """Wait until the acknowledgements so far are stored.
+        """Send all pending acknowledgements and wait until the brokers have stored them.
 
-        Raises Timeout, or why one has failed since the last call; its record may come again.
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            Timeout: The call did not finish within `timeout_ms`.
+            ClientError: An acknowledgement has failed since the previous call, for example because
+                its lock had expired. That record may be delivered again.
         """
         runtime = self._open
         timeout_s = None if timeout_ms is None else timeout_ms / 1000
@@ -165,14 +259,36 @@ class ShareConsumer(Generic[K, V]):
     # --- the group
 
     async def backlog(self, timeout_ms: float | None = None) -> dict[TopicPartition, ShareOffset]:
-        """As `Admin.list_share_group_offsets` for this group. Raises BrokerError, Timeout."""
+        """Fetch the start offsets and the lag of this consumer's group.
+
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The start offset and the lag by partition, as from `Admin.list_share_group_offsets`.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         configs, group = self._open.configs, self._settings.group
         return await configs.list_share_group_offsets(group, timeout_ms=timeout_ms)
 
     async def delivery_limit(self, timeout_ms: float | None = None) -> int | None:
-        """How often a record is delivered at most; None before Kafka 4.3, which does not tell.
+        """Fetch the maximum number of times that the group delivers a record.
 
-        Raises BrokerError, Timeout.
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The group's `share.delivery.count.limit`, or None for brokers before Kafka 4.3, which do
+            not report it.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         configs = await self._open.configs.describe_configs(
             ResourceType.GROUP, self._settings.group, keys=[_DELIVERY_LIMIT], timeout_ms=timeout_ms
@@ -180,25 +296,25 @@ class ShareConsumer(Generic[K, V]):
         entry = configs.get(_DELIVERY_LIMIT)
         return None if entry is None or entry.value is None else int(entry.value)
 
-    # --- monitoring: any thread may ask
+    # --- thread-safe monitoring
 
     @property
     def assignment(self) -> list[TopicPartition]:
-        """The partitions that are read; other workers may read them too."""
+        """The partitions that this consumer reads. Other members may read them too."""
         return [] if self._runtime is None else list(self._runtime.assignment)
 
     @property
     def failure(self) -> BaseException | None:
-        """The error that has stopped the consumer for good, if any. Every read raises it."""
+        """The error that has permanently stopped the consumer, or None. Every read raises it."""
         return None if self._runtime is None else self._runtime.worker.errors.fatal
 
     @property
     def problem(self) -> str | None:
-        """What has been failing for some seconds, and is still retried: heartbeats or fetches."""
+        """A description of heartbeats or fetches that have kept failing for seconds, or None."""
         return None if self._runtime is None else self._runtime.worker.trouble.problem
 
     def metrics(self) -> dict[str, float]:
-        """The current counters, gauges and latencies (ms), by name."""
+        """Return the consumer's metrics by name, with latencies in milliseconds."""
         return self._metrics.snapshot()
 
     @property

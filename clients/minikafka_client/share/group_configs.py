@@ -1,4 +1,4 @@
-"""What a worker asks about its group, and the one config that it may set."""
+"""Reads a share group's configs and offsets, and sets the config for the `start` option."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ _SPREAD_S: Final = 0.02
 
 
 class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
-    """Calls of the admin client over the worker's own connections."""
+    """The admin methods that a share consumer calls over its own connections."""
 
     def __init__(self, cluster: Cluster, group: str) -> None:
         self._cluster, self._group, self._closed = cluster, group, False
 
     async def set_start(self, start: str, deadline: float) -> None:
-        """Returns when every broker knows it: one that does not would begin at the log's end.
+        """Set the group's `share.auto.offset.reset`, and wait until every broker reports it.
 
-        Raises ClientError.
+        A broker that has not seen the change would start the group at the end of the log.
         """
         try:
             if await self._start_at(None, deadline) != start:
@@ -42,7 +42,7 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                 await asyncio.sleep(_SPREAD_S)
 
     async def _is_up(self, node_id: int, deadline: float) -> bool:
-        """A broker that is down catches up before it serves again."""
+        """Return whether a broker is reachable. An offline broker catches up before it serves."""
         try:
             await self._cluster.channel(node_id, self._remaining(deadline))
         except NotConnected:

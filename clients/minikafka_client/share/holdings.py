@@ -1,6 +1,7 @@
-"""The records that a worker holds, their locks, and what it has yet to tell their leaders.
+"""Tracks a share consumer's acquired records, their locks and their unsent acknowledgements.
 
-No I/O; times are loop time in seconds. A lock belongs to a share session and is lost with it.
+This module does no I/O. Times are event loop times in seconds. A lock belongs to a share session
+and is lost with that session.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from minikafka_client.share.record import ShareRecord
 
 
 class SharePartition(NamedTuple):
-    """A partition as requests name it, and as people do."""
+    """A partition with both its topic id, for requests, and its topic name, for messages."""
 
     topic_id: UUID
     place: TopicPartition
@@ -38,12 +39,15 @@ class Held:
 
 
 class Locks:
-    """Those of one share session. `on_pending` is called when there is something new to send."""
+    """The locks and the pending acknowledgements of one share session.
+
+    `on_pending` is called when the first acknowledgement becomes pending.
+    """
 
     def __init__(self, on_pending: Callable[[], None]) -> None:
         self.pending: Acknowledgements = {}
         self.duration_s = inf
-        """As the last response told."""
+        """The lock duration that the broker reported in its last response."""
         self.renewal_due = inf
         self._on_pending = on_pending
         self._ends: dict[Held, float] = {}
@@ -52,11 +56,11 @@ class Locks:
         return len(self._ends)
 
     def is_locked(self, held: Held, now: float) -> bool:
-        """As far as the worker can know."""
+        """Return whether the record's lock is still valid, as far as the client knows."""
         return self._ends.get(held, now) > now
 
     def lock(self, held: Held, now: float) -> None:
-        """The leader has given or renewed it."""
+        """Record that the leader has granted or renewed the record's lock."""
         self._ends[held] = now + self.duration_s
         self.renewal_due = min(self.renewal_due, now + self.duration_s / 3)
 
@@ -65,29 +69,29 @@ class Locks:
         self._ends.pop(held, None)
 
     def lose_all(self) -> None:
-        """The session has ended."""
+        """Forget all locks, because the session has ended."""
         self._ends.clear()
         self.renewal_due = inf
 
     def tell(self, partition: SharePartition, offset: int, kind: AcknowledgeType) -> None:
-        """Note an acknowledgement for the next request."""
+        """Queue an acknowledgement for the next request."""
         if not self.pending:
             self._on_pending()
         self.pending.setdefault(partition, {})[offset] = kind
 
     def take_pending(self) -> Acknowledgements:
-        """All that was told since the last call."""
+        """Remove and return the pending acknowledgements."""
         taken, self.pending = self.pending, {}
         return taken
 
     def take_renewals(self, now: float) -> list[Held]:
-        """All locks that may be renewed, so that they fall due together from then on."""
+        """Return all records whose locks may be renewed, so that later renewals coincide."""
         self.renewal_due = inf
         return [held for held, end in self._ends.items() if min(end, held.renew_until) > now]
 
 
 class Holdings:
-    """All that a worker holds, at whichever leader, in the order in which it came."""
+    """All records that a share consumer holds from any leader, in order of arrival."""
 
     def __init__(self, max_hold_s: float) -> None:
         self._max_hold_s = max_hold_s
@@ -105,7 +109,11 @@ class Holdings:
     def add(
         self, locks: Locks, partition: SharePartition, records: Iterable[ShareRecord], now: float
     ) -> None:
-        """A record that comes again while it is worked on gets the new lock, not a second turn."""
+        """Add newly acquired records.
+
+        A record that is acquired again while it is being processed gets the new lock, but is not
+        returned to the application a second time.
+        """
         for record in records:
             held = self._held.get(key := record[:3])
             if held is not None:
@@ -118,7 +126,10 @@ class Holdings:
             locks.lock(held, now)
 
     def hand_out(self, now: float) -> Held | None:
-        """The oldest record that waits. Those whose locks have ended are another's by now."""
+        """Return the oldest waiting record, or None.
+
+        Records with expired locks are dropped, because another member may have acquired them.
+        """
         while self._waiting:
             held = self._waiting.popleft()
             if held.locks.is_locked(held, now):
@@ -129,15 +140,19 @@ class Holdings:
         return None
 
     def put_back(self, held: Held) -> None:
-        """Undo `hand_out`."""
+        """Put a record from `hand_out` back at the front of the queue."""
         self._waiting.appendleft(held)
 
     def find(self, record: ConsumerRecord[Any, Any]) -> Held | None:
-        """None once it is acknowledged."""
+        """Return the entry of a held record, or None if the record is already acknowledged."""
         return self._held.get(record[:3])
 
     def acknowledge(self, held: Held, kind: AcknowledgeType, now: float) -> bool:
-        """False if it is too late. The leader would then refuse the others of the request too."""
+        """Queue an acknowledgement and drop the record. Return False if its lock has expired.
+
+        A late acknowledgement is not sent, because the leader would then also reject the others in
+        the request.
+        """
         if in_time := held.locks.is_locked(held, now):
             held.locks.tell(held.partition, held.record.offset, kind)
         self._remove(held)

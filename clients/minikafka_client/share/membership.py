@@ -1,7 +1,7 @@
-"""A member of a share group: heartbeats that bring the partitions to read.
+"""Membership in a share group, whose heartbeats return the partitions to read.
 
-Nothing is revoked, and a leader never asks who is a member. So a worker that the group has dropped
-joins again, and keeps its records meanwhile.
+Partitions are never revoked, and partition leaders do not check membership. A consumer that the
+group has removed therefore joins again and keeps its records in the meantime.
 """
 
 from __future__ import annotations
@@ -35,7 +35,9 @@ _DROPPED: Final = (
     ErrorCode.GROUP_ID_NOT_FOUND,
 )
 _FIRST_INTERVAL_S: Final = 0.05
-"""The partitions of a new group come a moment after the join, so heartbeats begin in haste."""
+"""Heartbeats start at this short interval, because a new group gets its partitions shortly after
+the first member joins.
+"""
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
 _NO_PARTITIONS_AFTER_S: Final = 15.0
 _NO_PARTITIONS: Final = (
@@ -45,7 +47,7 @@ _NO_PARTITIONS: Final = (
 
 
 class ShareMembership:
-    """Owns the member's id and epoch, and its `assignment` as (topic id, partition)."""
+    """Holds a member's id, its epoch, and its `assignment` as (topic id, partition) pairs."""
 
     def __init__(
         self,
@@ -63,10 +65,12 @@ class ShareMembership:
         self._coordinator = GroupCoordinator(cluster, settings.group)
         self._epoch = _JOIN_EPOCH
         self._is_known = False
-        """Whether the last response has arrived. Otherwise it may have had a new assignment."""
+        """Whether the last heartbeat was answered. If not, the next one is a full request, because
+        the lost response may have contained a new assignment.
+        """
 
     async def run(self) -> None:
-        """Send heartbeats until cancelled. Raises a ClientError that is not retriable."""
+        """Send heartbeats until cancelled. Raise any ClientError that is not retriable."""
         backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
         warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
         while True:
@@ -86,14 +90,14 @@ class ShareMembership:
                 await asyncio.sleep(delay_s := min(1.5 * delay_s, interval_s))
 
     async def leave(self, deadline: float) -> None:
-        """Leave the group, after `run` has ended. Raises ClientError."""
+        """Leave the group after `run` has exited. Raise ClientError on failure."""
         if self._epoch != _JOIN_EPOCH:
             answer = await self._ask(_LEAVE_EPOCH, deadline)
             if answer.error_code not in _DROPPED:
                 self._coordinator.check(answer.error_code, answer.error_message)
 
     async def _heartbeat(self) -> float:
-        """Returns the seconds until the next one is due."""
+        """Send one heartbeat, and return the seconds until the next one is due."""
         answer = await self._ask(self._epoch, self._cluster.deadline(_HEARTBEAT_TIMEOUT_S))
         if answer.error_code in _DROPPED and self._epoch != _JOIN_EPOCH:
             text = "group %s: joining again: it has removed this member; was the loop blocked?"

@@ -1,4 +1,4 @@
-"""Hands acquired records and errors to the application's tasks, and takes their verdicts."""
+"""Returns acquired records and errors to the application, and takes its acknowledgements."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from minikafka_client.share.worker import Worker
 
 
 class ShareReader:
-    """Any number of tasks may read at once. `sessions` is a view that grows."""
+    """Serves the reads of any number of tasks. `sessions` is a live view of the share sessions."""
 
     def __init__(self, worker: Worker, sessions: Collection[ShareSession]) -> None:
         self._worker = worker
@@ -41,18 +41,16 @@ class ShareReader:
         }
 
     def stop(self, *, drain: bool) -> None:
-        """See `ShareConsumer.stop`."""
         self._worker.is_acquiring = False
         self._is_stopped |= not drain
         call_in_loop(self._loop, self._worker.readable.set)
 
     def close(self) -> None:
-        """As `stop`, and new reads raise Closed."""
+        """Stop all loops and make later reads raise Closed."""
         self._is_closed = True
         self.stop(drain=False)
 
     async def records(self, timeout_ms: float | None) -> AsyncIterator[ShareRecord[Any, Any]]:
-        """See `ShareConsumer.records`."""
         settings = self._worker.settings
         self._check_open()
         while (held := await self._next(settings.max_records, timeout_ms)) is not None:
@@ -69,7 +67,6 @@ class ShareReader:
     async def next_batch(
         self, max_records: int, timeout_ms: float | None
     ) -> list[ShareRecord[Any, Any]]:
-        """See `ShareConsumer.next_batch`."""
         self._check_open()
         taken: dict[Held, ShareRecord[Any, Any]] = {}
         held = await self._next(max_records, timeout_ms)
@@ -85,7 +82,7 @@ class ShareReader:
         return list(taken.values())
 
     def acknowledge(self, record: ConsumerRecord[Any, Any], kind: AcknowledgeType) -> None:
-        """The first verdict on a record counts. Raises Closed."""
+        """Acknowledge a record, unless it is already acknowledged. Raise Closed after `close`."""
         check_loop(self._loop)
         self._check_open()
         if (held := self._holdings.find(record)) is not None:
@@ -100,7 +97,10 @@ class ShareReader:
             self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
 
     async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:
-        """None at the timeout and after `stop`. A read that is cancelled loses nothing."""
+        """Wait for the next record. Return None after the timeout or after `stop`.
+
+        A cancelled read loses no record.
+        """
         worker = self._worker
         check_loop(self._loop)
         deadline = None if timeout_ms is None else worker.now() + timeout_ms / 1000
@@ -119,7 +119,7 @@ class ShareReader:
         return None
 
     async def _wait(self, wanted_count: int, deadline: float | None) -> bool:
-        """Ask for records until there may be some. False if the deadline came first."""
+        """Request records and wait until some may be available. Return False at the deadline."""
         worker = self._worker
         worker.readable.clear()
         worker.asked_count += wanted_count
@@ -135,7 +135,11 @@ class ShareReader:
             self._slice.restart(worker.now())
 
     async def _deserialized(self, held: Held) -> ShareRecord[Any, Any]:
-        """An unreadable record is released; after any other failure it is the next again."""
+        """Return a held record with its key and value deserialized.
+
+        An unreadable record is released. After any other failure, the record is put back for the
+        next read.
+        """
         record, deserializer = held.record, self._worker.settings.deserializer
         if deserializer is None:
             return record

@@ -1,4 +1,4 @@
-"""A record that a worker of a share group holds."""
+"""The record type of the share consumer."""
 
 from __future__ import annotations
 
@@ -9,7 +9,12 @@ from minikafka_client.serialization.records import K, V
 
 
 class ShareRecord(ConsumerRecord[K, V], Generic[K, V]):
-    """A `ConsumerRecord` that knows how often the group's workers have been given it, from 1."""
+    """A `ConsumerRecord` that a share consumer has acquired.
+
+    Attributes:
+        delivery_count: How many times the group has delivered the record, starting at 1. This
+            attribute is not an element of the tuple.
+    """
 
     delivery_count: int = 1
 

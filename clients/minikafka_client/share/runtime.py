@@ -1,4 +1,4 @@
-"""A started share consumer: its sessions, the tasks that serve them, and their end."""
+"""Runs the share sessions and the background tasks of a share consumer, and closes them."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ from minikafka_client.share.worker import Worker
 logger = logging.getLogger(__name__)
 
 _LOOK_EVERY_S: Final = 1.0
-"""A leader can change without any response, when the old one hangs."""
+"""How often the leaders are rechecked. A hanging leader is replaced without any response."""
 _REFRESH_EVERY_S: Final = 5.0
 
 
 class ShareRuntime:
-    """Everything that exists between `ShareConsumer.start` and `ShareConsumer.close`."""
+    """The state of a consumer between `ShareConsumer.start` and `ShareConsumer.close`."""
 
     def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
         self.cluster = cluster
@@ -50,7 +50,6 @@ class ShareRuntime:
         cluster.metrics.gauge("records-held", lambda: len(worker.holdings))
 
     async def start(self) -> None:
-        """See `ShareConsumer.start`."""
         cluster, settings = self.cluster, self.worker.settings
         deadline = cluster.deadline(cluster.config.connect_timeout_s)
         try:
@@ -78,7 +77,6 @@ class ShareRuntime:
             raise unsupported("ShareFetch", "share groups came with Kafka 4.1") from None
 
     async def commit(self, deadline: float) -> None:
-        """See `ShareConsumer.commit`."""
         worker = self.worker
         awaited = [each for session in self._sessions.values() for each in session.unanswered]
         for session in self._sessions.values():
@@ -94,7 +92,7 @@ class ShareRuntime:
         if refusal is not None:
             raise refusal
 
-    # --- which session reads which partition
+    # --- routing partitions to sessions
 
     async def _route_forever(self) -> None:
         cluster, worker = self.cluster, self.worker
@@ -107,7 +105,7 @@ class ShareRuntime:
             await worker.routing_due.wait(_LOOK_EVERY_S if is_settled else retry_s)
 
     def _route(self) -> bool:
-        """Returns whether every assigned partition is read."""
+        """Give each assigned partition to its leader's session. Return whether all were routed."""
         cluster, worker = self.cluster, self.worker
         assigned, now = self._assigned(), worker.now()
         self.assignment = sorted(each.place for each in assigned)
@@ -131,7 +129,7 @@ class ShareRuntime:
         return sum(map(len, by_leader.values())) == len(worker.membership.assignment)
 
     def _assigned(self) -> list[SharePartition]:
-        """The member's partitions, as far as metadata names them."""
+        """Return the member's partitions whose topic names are known from the metadata."""
         names = {}
         for name in self.worker.settings.topics:
             if (info := self.cluster.topics.get(name)) is None:
@@ -146,7 +144,7 @@ class ShareRuntime:
             if topic_id in names
         ]
 
-    # --- tasks and the end
+    # --- tasks and closing
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         def ended(task: asyncio.Task[None]) -> None:
@@ -162,7 +160,7 @@ class ShareRuntime:
         self.worker.errors.fail(name.partition("/")[2], failure)
 
     async def close(self, timeout_s: float) -> None:
-        """See `ShareConsumer.close`. It runs in a task of its own, so once, whoever asks."""
+        """Close the consumer in a separate task, which all concurrent callers wait for."""
         if self._closing is None:
             self.reader.close()
             self._closing = self._scope.spawn(self._close(timeout_s), "closing")

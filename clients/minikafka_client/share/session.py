@@ -1,7 +1,8 @@
-"""A share session with one broker: ShareFetch and ShareAcknowledge, one at a time.
+"""A share session with one broker, which sends one ShareFetch or ShareAcknowledge at a time.
 
-Both count the same epoch, so nothing can be acknowledged while a fetch waits. Records are fetched
-only while a reader waits for them: each one that is acquired uses up one of its deliveries.
+Both requests advance the same session epoch, so nothing can be acknowledged while a fetch is
+waiting. Records are fetched only while a reader waits for them, because acquiring a record uses up
+one of its deliveries.
 """
 
 from __future__ import annotations
@@ -32,12 +33,14 @@ _OPEN_EPOCH: Final = 0
 _CLOSE_EPOCH: Final = -1
 _LAST_EPOCH: Final = 2**31 - 1
 _LINGER_S: Final = 0.05
-"""How long acknowledgements wait for a fetch to take them along: each request costs a write."""
+"""How long acknowledgements wait to be sent along with a fetch. Each separate request costs the
+broker a write.
+"""
 _FIRST_WAIT_S: Final = 0.25
 
 
 class ShareSession:
-    """Owns the session's epoch, its partitions as the broker knows them, and its locks."""
+    """Holds a share session's epoch, its locks, and the partitions that the broker has in it."""
 
     def __init__(self, worker: Worker, node_id: int) -> None:
         self.due = Wakeup()
@@ -57,21 +60,21 @@ class ShareSession:
 
     @property
     def unanswered(self) -> list[Acknowledgements]:
-        """The acknowledgements that wait or are on their way. Each is emptied when answered."""
+        """The pending and in-flight acknowledgements. Each dict is emptied when it is answered."""
         return [each for each in (self._in_flight, self.locks.pending) if each]
 
     def flush(self) -> None:
-        """Send the acknowledgements that wait without delay."""
+        """Send the pending acknowledgements without waiting for a fetch."""
         self._send_at = 0.0
         self.due.set()
 
     def close(self) -> None:
-        """Let `run` send the last acknowledgements, give back all else, and return."""
+        """Make `run` send the last acknowledgements, release all other records, and return."""
         self._is_closing = True
         self.due.set()
 
     async def run(self) -> None:
-        """Serve until `close`."""
+        """Send fetches, acknowledgements and lock renewals until `close` is called."""
         worker, locks, backoff = self._worker, self.locks, self._cluster.backoff()
         what = f"requests to broker {self._node_id}"
         while not self._is_closing:
@@ -116,7 +119,7 @@ class ShareSession:
         told = self._take_pending()
         named = (wanted - self._partitions).union(told)
         forgotten = (self._partitions | named) - wanted
-        # Locks cannot be renewed during the wait.
+        # The wait must be short, because locks cannot be renewed while a fetch is waiting.
         longest_s = _FIRST_WAIT_S if self.locks.duration_s == inf else self.locks.duration_s / 4
         wait_ms = min(settings.fetch_max_wait_ms, int(1000 * longest_s))
         request = share_fetch.ShareFetchRequest(
@@ -174,7 +177,11 @@ class ShareSession:
         self._answered()
 
     async def _renew(self, now: float) -> None:
-        """In a request of its own, because a refusal concerns all that is said of a partition."""
+        """Renew the locks of all held records.
+
+        Renewals use a separate request, because an error applies to all acknowledgements of a
+        partition.
+        """
         locks = self.locks
         if not (due := locks.take_renewals(now)):
             return
@@ -184,7 +191,8 @@ class ShareSession:
         try:
             refusals = await self._send(told, self._epoch, is_renewal=True)
         except BrokerError as error:
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:  # before Kafka 4.2
+            # Brokers before Kafka 4.2 cannot renew locks.
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise
             refusals = dict.fromkeys(told, error)
         for held in due:
@@ -197,7 +205,7 @@ class ShareSession:
     async def _send(
         self, told: Acknowledgements, epoch: int, *, is_renewal: bool = False
     ) -> dict[SharePartition, BrokerError]:
-        """One ShareAcknowledge; returns the partitions that refuse. Raises ClientError."""
+        """Send one ShareAcknowledge request, and return the errors by partition."""
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self._worker.settings.group,
             member_id=self._worker.member_id,
@@ -238,7 +246,10 @@ class ShareSession:
         self._worker.answered.set()
 
     def _lose(self, cause: ClientError) -> None:
-        """Begin anew. With the end of the connection the broker releases what was held."""
+        """Reset the session after an error.
+
+        If records are held, also close the connection, which makes the broker release them.
+        """
         if self.unanswered:
             self._worker.not_acknowledged(cause)
         if (self.locks or self.unanswered) and (channel := self._cluster.connected(self._node_id)):

@@ -1,4 +1,4 @@
-"""The share consumer's options after they have been checked; durations in ms."""
+"""The share consumer's validated options. Durations are in milliseconds."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.records import RecordDeserializer
 
 ACKNOWLEDGEMENT_MODES: Final = {"implicit": True, "explicit": False}
-"""Whether a loop accepts the record that it leaves behind."""
+"""For each mode, whether a loop accepts a record when it moves on to the next."""
 ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
-"""KIP-1206."""
+"""The protocol value of each acquire mode (KIP-1206)."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ShareSettings:
-    """See `ShareConsumer`. Raises ConfigError."""
+    """The options that `ShareConsumer` documents. An invalid value raises ConfigError."""
 
     group: str
     topics: tuple[str, ...]

@@ -1,4 +1,4 @@
-"""What fails again and again although it may be retried: told once, and kept for health probes."""
+"""Tracks operations that keep failing, logs each once, and reports them to health probes."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from typing import Final
 logger = logging.getLogger(__name__)
 
 _TOLD_AFTER_S: Final = 3.0
-"""A leader or coordinator that moves makes requests fail for less than this."""
+"""An operation must fail for this long to be reported, because a leader or coordinator change makes
+requests fail briefly.
+"""
 
 
 class Trouble:
-    """Since when each thing has been failing. `now` gives seconds."""
+    """Records since when each operation has been failing. `now` returns the time in seconds."""
 
     def __init__(self, group: str, now: Callable[[], float]) -> None:
         self._group = group
@@ -23,11 +25,11 @@ class Trouble:
 
     @property
     def problem(self) -> str | None:
-        """The oldest trouble that lasts. Any thread may ask."""
+        """A description of the oldest lasting failure, or None. Any thread may read it."""
         return next(iter([*self._lasting.values()]), None)
 
     def note(self, what: str, reason: object) -> None:
-        """`what`, a plural such as "heartbeats", has failed once more."""
+        """Record another failure of the operation `what`, a plural noun such as "heartbeats"."""
         now = self._now()
         if now - self._since.setdefault(what, now) >= _TOLD_AFTER_S:
             if what not in self._lasting:
@@ -35,6 +37,6 @@ class Trouble:
             self._lasting[what] = f"{what} fail: {reason}"
 
     def clear(self, what: str) -> None:
-        """It has succeeded, or is no longer needed."""
+        """Forget the failures of an operation that has succeeded or is no longer needed."""
         self._since.pop(what, None)
         self._lasting.pop(what, None)

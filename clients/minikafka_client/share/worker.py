@@ -1,4 +1,4 @@
-"""What the sessions and the readers of a started share consumer have in common."""
+"""The state that the sessions and the readers of a running share consumer have in common."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ logger = logging.getLogger(__name__)
 
 
 class Worker:
-    """Owns the records that are held, the readers' demand for more, and what has gone wrong."""
+    """Holds the acquired records, the readers' demand for more, and the errors so far."""
 
     def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
         self.cluster = cluster
@@ -28,31 +28,31 @@ class Worker:
         self.holdings = Holdings(settings.max_hold_ms / 1000)
         self.readable = asyncio.Event()
         self.answered = asyncio.Event()
-        """Set after each response to acknowledgements."""
+        """An event that is set after each response to acknowledgements."""
         self.routing_due = Wakeup()
         self.errors = ErrorQueue(self.readable.set)
         self.trouble = Trouble(settings.group, self.now)
         self.membership = ShareMembership(cluster, settings, self.trouble, self.routing_due.set)
         self.member_id = self.membership.member_id
         self.asked_count = 0
-        """How many records the waiting readers would take."""
+        """The number of records that the waiting readers want."""
         self.is_acquiring = True
         self.retry_at: dict[SharePartition, float] = {}
-        """The partitions whose last fetch has failed."""
+        """The loop time at which to retry each partition whose last fetch failed."""
         self.refusal: ClientError | None = None
-        """Why the first acknowledgement since the last commit has failed."""
+        """The error of the first acknowledgement that has failed since the last commit."""
         self.received = cluster.metrics.counter("records-consumed-total")
         self._refused = cluster.metrics.counter("acknowledgements-error-total")
 
     @property
     def demand(self) -> int:
-        """How many records the next fetch should acquire."""
+        """The number of records that the next fetch should acquire."""
         if not self.is_acquiring or self.holdings.has_waiting:
             return 0
         return min(self.asked_count, self.settings.max_records)
 
     def failed(self, what: str, error: ClientError) -> None:
-        """Requests have failed and will be repeated, with new metadata."""
+        """Record a failure of the operation `what`, and refresh the metadata before its retry."""
         self.trouble.note(what, error)
         if not error.retriable:
             self.errors.report(what, error)
@@ -67,15 +67,15 @@ class Worker:
         self.failed(_fetches(partition), error)
 
     def recovered(self, partition: SharePartition) -> None:
-        """It was fetched, or is no longer assigned."""
+        """End the backoff of a partition that was fetched successfully or is no longer assigned."""
         if self.retry_at.pop(partition, None) is not None:
             self.trouble.clear(_fetches(partition))
 
     def not_acknowledged(self, error: ClientError) -> None:
-        """Some records may come again; the next `commit` raises the first such error."""
+        """Record a failed acknowledgement. The next `commit` raises the first such error."""
         self._refused.value += 1
         count = self._refused.value
-        if count & (count - 1) == 0:  # ever more rarely
+        if count & (count - 1) == 0:  # Log only when the count is a power of two.
             logger.warning("acknowledgements have failed, so records may come again: %s", error)
         self.refusal = self.refusal or error
 
