@@ -81,14 +81,19 @@ def run_assignor(assignor: Assignor, members: Members, counts: Counts) -> Assign
     """
     result = assignor.assign(members, dict(counts))
     if strangers := sorted(result.keys() - members.keys()):
-        raise ConfigError(f"assignor {assignor.name} assigns to {strangers}, which are no members")
+        raise ConfigError(
+            f"assignor {assignor.name} assigned partitions to {strangers}, which are not members "
+            "of the group"
+        )
     found = {
         member: [TopicPartition(*place) for place in result.get(member, ())] for member in members
     }
     for places in found.values():
         for topic, partition in places:
             if not 0 <= partition < counts.get(topic, 0):
-                raise ConfigError(f"assignor {assignor.name}: there is no {topic}-{partition}")
+                raise ConfigError(
+                    f"assignor {assignor.name} assigned {topic}-{partition}, which does not exist"
+                )
     return _withhold_moving(members, found) if assignor.cooperative else found
 
 

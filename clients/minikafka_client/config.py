@@ -93,7 +93,7 @@ class ClientConfig(NamedTuple):
             if name.endswith("_ms") and not (name == _MAX_IDLE and value in (None, -1)):
                 at_least(name, value, 0)
         if not isinstance(options.get("client_id"), str | None):
-            raise ConfigError(f"client_id is {options['client_id']!r}, a string is needed")
+            raise ConfigError(f"client_id is {options['client_id']!r}, but must be a string")
         tracer = options.get("tracer")
         if isinstance(tracer, type) or not isinstance(tracer, Tracer | None):
             raise ConfigError(f"tracer is {tracer!r}: pass an object such as W3CTracer()")
@@ -121,7 +121,7 @@ def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]
     Raise ConfigError if an address is malformed or if there is none.
     """
     if not isinstance(servers, Iterable):
-        raise ConfigError(f"bootstrap is {servers!r}: 'host:port', or several")
+        raise ConfigError(f"bootstrap is {servers!r}: pass 'host:port' or a list of such addresses")
     texts = servers.split(",") if isinstance(servers, str) else list(servers)
     found = []
     for text in texts:
@@ -132,13 +132,13 @@ def parse_bootstrap(servers: str | Iterable[str]) -> tuple[tuple[str, int], ...]
             raise ConfigError(f"bootstrap server {text!r} has no valid host name")
         found.append((host.strip("[]"), int(port)))
     if not found:
-        raise ConfigError("no bootstrap server")
+        raise ConfigError("no bootstrap server was given: pass 'host:port'")
     return tuple(found)
 
 
 def at_least(name: str, value: float, least: float) -> None:
     """Raise ConfigError unless the option `name` is a number that is at least `least`."""
     if not isinstance(value, int | float):
-        raise ConfigError(f"{name} is {value!r}, a number is needed")
+        raise ConfigError(f"{name} is {value!r}, but must be a number")
     if value < least:
-        raise ConfigError(f"{name} is {value:g}, at least {least:g} is needed")
+        raise ConfigError(f"{name} is {value:g}, but must be at least {least:g}")

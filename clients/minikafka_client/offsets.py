@@ -150,7 +150,10 @@ def _request(
 ) -> ListOffsetsRequest:
     for stamp, (since, name) in _SINCE.items():
         if version < since and any(p.timestamp == stamp for each in topics.values() for p in each):
-            raise unsupported("ListOffsets", f"{name} needs version {since}, it has {version}")
+            raise unsupported(
+                "ListOffsets",
+                f"{name} needs version {since}, but the broker supports only {version}",
+            )
     return ListOffsetsRequest(
         replica_id=-1,
         isolation_level=isolation_level,

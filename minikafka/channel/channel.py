@@ -197,7 +197,7 @@ class Channel(FrameReceiver):
         else:
             self._transport.writelines([head + tail, *body])
 
-    def close(self, reason: str = "closed by us") -> None:
+    def close(self, reason: str = "closed by the client") -> None:
         """Close the connection immediately. Requests in flight fail with ConnectionLost."""
         self._end(ConnectionLost(f"{_host_port(self.address)}: {reason}"))
 
@@ -215,11 +215,13 @@ class Channel(FrameReceiver):
         if self.closed is not None:
             return
         if not self._in_flight or len(frame) < 4:
-            self.receiving_failed(MalformedMessage("an answer that nobody waits for"))
+            self.receiving_failed(MalformedMessage("received a response without a pending request"))
             return
         oldest = self._in_flight[0]
         if _correlation(frame)[0] != oldest.correlation_id:
-            self.receiving_failed(MalformedMessage("an answer to another request"))
+            self.receiving_failed(
+                MalformedMessage("received a response with the wrong correlation id")
+            )
             return
         position = oldest.header_bytes
         self._in_flight.popleft()
@@ -300,8 +302,8 @@ def _highest_common_version(
         raise UnsupportedApi(f"{broker} does not serve {name}")
     if min(last, theirs[1]) < max(first, theirs[0]):
         raise UnsupportedApi(
-            f"{broker} speaks {name} in versions {theirs[0]} to {theirs[1]}, "
-            f"we in {first} to {last}"
+            f"{broker} supports {name} in versions {theirs[0]} to {theirs[1]}, "
+            f"but this client needs {first} to {last}"
         )
     return min(last, theirs[1])
 

@@ -60,7 +60,7 @@ async def connect(
                 _, channel = await loop.create_connection(
                     new_channel, ip or host, port, ssl=ssl, server_hostname=name
                 )
-                on_failure.callback(channel.close, "not opened")
+                on_failure.callback(channel.close, "the connection attempt failed")
                 # Limit the first frame, because another protocol's first bytes could be read as a
                 # huge size.
                 channel.frame_max_bytes = _API_VERSIONS_MAX_BYTES

@@ -72,7 +72,9 @@ class FrameReceiver(asyncio.BufferedProtocol):
             (size,) = _unpack_size(scratch, position)
             if not 0 < size <= self.frame_max_bytes:
                 kind = UnexpectedTls if size >> 16 == _TLS_ALERT else MalformedMessage
-                self.receiving_failed(kind(f"an answer of {size} bytes: not Kafka's protocol"))
+                self.receiving_failed(
+                    kind(f"a response of {size} bytes was announced, which is not Kafka's protocol")
+                )
                 return
             start = position + _PREFIX_BYTES
             position = start + size

@@ -121,10 +121,10 @@ async def test_their_constructor_calls_work(shared_broker: RunningBroker) -> Non
         (Admin, {"bootstrap_servers": NEVER_CONNECTED}, "given twice"),
         (Admin, {"ssl.keystore.type": "JKS"}, "convert the store to PEM"),
         (Admin, {"ssl": "ca.pem"}, "a file as ssl_cafile"),
-        (Admin, {"client_id": 5}, "a string is needed"),
+        (Admin, {"client_id": 5}, "must be a string"),
         (Producer, {"tracer": object()}, "such as W3CTracer"),
         (Consumer, {"topics": ["a"]}, "follow its bootstrap servers"),
-        (Admin, {"request_timeout_ms": None}, "a number is needed"),
+        (Admin, {"request_timeout_ms": None}, "must be a number"),
     ],
 )
 def test_a_mistake_is_explained(client: Any, options: dict[str, Any], text: str) -> None:

@@ -195,7 +195,7 @@ def _resource_type(acl: Acl | AclFilter) -> AclResourceType:
     """
     given: object = acl.resource_type
     if not isinstance(given, AclResourceType):
-        raise ConfigError(f"the resource type of an ACL is an AclResourceType, not {given!r}")
+        raise ConfigError(f"the resource type of an ACL must be an AclResourceType, not {given!r}")
     return given
 
 

@@ -174,7 +174,7 @@ class ConfigAdmin(AdminCalls):
 
         def request(version: int) -> list_config_resources.ListConfigResourcesRequest:
             if version == 0 and set(kinds) != {ResourceType.CLIENT_METRICS}:
-                raise unsupported("ListConfigResources", "version 0 lists CLIENT_METRICS alone")
+                raise unsupported("ListConfigResources", "version 0 can list only CLIENT_METRICS")
             types: list[int] = list(kinds) if version else []
             return list_config_resources.ListConfigResourcesRequest(resource_types=types)
 
@@ -273,11 +273,11 @@ class ConfigAdmin(AdminCalls):
 def _broker_of(kind: ResourceType, name: str) -> int | None:
     """Return the broker that must handle requests for a resource, or None if any broker can."""
     if not isinstance(kind, ResourceType):
-        raise ConfigError(f"the kind of resource is {kind!r}: pass one such as ResourceType.TOPIC")
+        raise ConfigError(f"kind must be a ResourceType such as ResourceType.TOPIC, not {kind!r}")
     if kind not in _BROKER_RESOURCES or not name:
         return None
     if not name.isdecimal():
-        raise ConfigError(f"a broker is named by its node id, not {name!r}")
+        raise ConfigError(f"the name of a broker resource must be its node id, not {name!r}")
     return int(name)
 
 

@@ -114,7 +114,7 @@ def _partition(answer: FetchResponse, where: str) -> PartitionData:
             check(data.error_code, where)
             return data
     if answer.throttle_time_ms:
-        raise Timeout(f"{where}: held back by a quota")
+        raise Timeout(f"{where}: the broker is throttling this client because of a quota")
     raise BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, where)
 
 
@@ -127,7 +127,7 @@ def _batches(data: PartitionData, last_stable_offset: int) -> list[StoredBatch]:
     for at, header in walk(view):
         raw = view[at : at + header.size_bytes]
         if not has_valid_crc(raw):
-            raise CorruptRecordError(f"CRC of the batch at offset {header.base_offset}")
+            raise CorruptRecordError(f"wrong CRC of the batch at offset {header.base_offset}")
         kind: BatchKind = "aborted" if aborted.covers(header, raw) else "record"
         if header.is_control:
             kind = "marker"

@@ -66,7 +66,7 @@ class UserAdmin(AdminCalls):
             raise ConfigError("the password is empty")
         if not MIN_ITERATIONS <= iterations <= MAX_ITERATIONS:
             raise ConfigError(
-                f"iterations is {iterations}, not {MIN_ITERATIONS} to {MAX_ITERATIONS}"
+                f"iterations is {iterations}, but must be from {MIN_ITERATIONS} to {MAX_ITERATIONS}"
             )
         upsertion = ScramCredentialUpsertion(
             name=user,
@@ -131,7 +131,7 @@ class UserAdmin(AdminCalls):
             return found
 
         if isinstance(users, str):
-            raise ConfigError("users is a list of names")
+            raise ConfigError("users must be a list of names, not a string")
         names = None if users is None else [UserName(name=each) for each in dict.fromkeys(users)]
         deadline = self._deadline(timeout_ms)
         if names == []:  # A broker would read an empty list as "all users".
@@ -154,5 +154,5 @@ class UserAdmin(AdminCalls):
 def _mechanism(name: str) -> ScramMechanism:
     if name not in SCRAM_BY_NAME:
         # The message omits the value, which is the password if the caller swapped the arguments.
-        raise ConfigError(f"the mechanism is one of {', '.join(SCRAM_BY_NAME)}")
+        raise ConfigError(f"the mechanism must be one of {', '.join(SCRAM_BY_NAME)}")
     return SCRAM_BY_NAME[name]

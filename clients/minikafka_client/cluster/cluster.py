@@ -123,7 +123,9 @@ class Cluster:
         except UnsupportedVersion as error:
             raise unsupported(api, str(error)) from None
         except UnencodableMessage as error:
-            raise ConfigError(f"an argument does not fit the protocol: {error}") from None
+            raise ConfigError(
+                f"an argument does not fit the protocol's field types: {error}"
+            ) from None
         except ChannelError as error:
             # A SASL listener answers ApiVersions and hangs up on the first other request.
             is_first = isinstance(error, ConnectionLost) and not self.nodes
@@ -142,7 +144,7 @@ class Cluster:
             async with asyncio.timeout(timeout_s):
                 return await self._connections.channel(node_id)
         except TimeoutError:
-            raise Timeout(self.explain("no connection in time")) from None
+            raise Timeout(self.explain("timed out while connecting to a broker")) from None
 
     def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
         """Start connecting to a broker and return the task, which concurrent callers share."""

@@ -109,7 +109,7 @@ class Connections:
             node = self._nodes.get(_node_id(key))
             if key != _ANY and (node is None or (node.host, node.port) != channel.address):
                 del self._channels[key]
-                channel.close("no longer the address of this broker")
+                channel.close("the broker has left the cluster or changed its address")
 
     def rebootstrap(self) -> None:
         """Close all channels and rotate the bootstrap addresses, so that the next one is tried
@@ -156,7 +156,7 @@ class Connections:
         try:
             node = self._nodes.get(_node_id(key))
             if node is None:
-                raise NotConnected(f"no broker {_node_id(key)} in the cluster")
+                raise NotConnected(f"broker {_node_id(key)} is not in the cluster's metadata")
             channel = await self._dial((node.host, node.port))
         except ClientError:
             self._backoffs[key] = (backoff, self._loop.time() + backoff.next_delay_s())

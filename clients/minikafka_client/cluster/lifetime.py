@@ -40,8 +40,9 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
     running = asyncio._get_running_loop()
     if running is not loop and (running is not None or loop.is_running() or loop.is_closed()):
         raise ClientError(
-            "the client belongs to the event loop that started it: from another thread go through "
-            "asyncio.run_coroutine_threadsafe; for another loop or after a fork make a new client"
+            "the client belongs to the event loop that started it: from another thread, use "
+            "asyncio.run_coroutine_threadsafe; for another loop or after a fork, create a new "
+            "client"
         )
 
 

@@ -209,7 +209,8 @@ class MetadataUpdater:
             denied = metadata.deny_epochs(brokers, asked_at) if all(answers) else []
             for place in denied:
                 logger.warning(
-                    "%s-%d: no broker knows the leader epoch seen earlier; if the topic was "
+                    "%s-%d: no broker knows the leader epoch that this client saw earlier; if "
+                    "the topic was "
                     "recreated, check the offsets that were committed for it",
                     *place,
                 )

@@ -101,7 +101,7 @@ class OffsetCommitter:
             leases.finish(own)
             logger.warning(
                 "%s-%d at offset %d is not committed and will be delivered again: the partition "
-                "was taken away meanwhile (see drain_timeout_ms)",
+                "was revoked while the record was being processed (see drain_timeout_ms)",
                 *own.state.place,
                 own.offset,
             )
@@ -307,7 +307,7 @@ class OffsetCommitter:
         return BrokerError(
             ErrorCode.ILLEGAL_GENERATION,
             f"group {self.coordinator.group_id}",
-            f"a rebalance has taken {describe(places)} from this member: {consequence}",
+            f"a rebalance has revoked {describe(places)} from this member: {consequence}",
         )
 
 

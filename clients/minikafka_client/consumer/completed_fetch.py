@@ -33,7 +33,7 @@ def buffer_records(
             raw = view[at : at + header.size_bytes]
             if check_crcs and not has_valid_crc(raw):
                 raise CorruptRecordError(
-                    f"CRC of the batch at offset {header.base_offset}; "
+                    f"wrong CRC of the batch at offset {header.base_offset}; "
                     f"seek to {header.next_offset} to skip it"
                 )
             hidden = (aborted is not None and aborted.covers(header, raw)) or header.is_control

@@ -248,12 +248,12 @@ class Fetcher:
             # The records that are already buffered are delivered before the position is reset.
             self._back_off(state, f"the offset {reason}")
         elif reset_to is None:
-            advice = f"the offset {reason}; seek() to another, or set on_out_of_range"
+            advice = f"the offset {reason}; seek() to another offset, or set on_out_of_range"
             state.error = OffsetOutOfRange(ErrorCode.OFFSET_OUT_OF_RANGE, _where(state), advice)
         else:
             edge = "the start" if reset_to == EARLIEST else "the end"
             target = edge if offset == UNKNOWN else offset
-            logger.warning("%s %s: going on at %s", _where(state), reason, target)
+            logger.warning("%s %s: continuing at %s", _where(state), reason, target)
             state.reset_to = reset_to
             self._subscriptions.seek(state, offset)
 

@@ -118,7 +118,8 @@ class GroupMember:
             except ClientError as error:
                 if is_last:
                     logger.warning(
-                        "group %s: could not leave, the session has to expire: %s",
+                        "group %s: could not leave the group, so the member stays until its "
+                        "session expires: %s",
                         self._coordinator.group_id,
                         error,
                     )

@@ -148,7 +148,8 @@ class PartitionHandover:
         for state in states:
             for lease in self._subscriptions.leases.on(state):
                 logger.info(
-                    "%s-%d at offset %d is unfinished: its next owner gets it again",
+                    "%s-%d at offset %d is unfinished and will be delivered to the partition's "
+                    "next owner",
                     *state.place,
                     lease.offset,
                 )

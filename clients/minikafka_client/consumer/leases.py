@@ -65,8 +65,8 @@ class Leases:
     def grant(self, state: PartitionState, offset: int, count: int, now: float) -> Lease:
         """Lease part of the partition's current batch to the running task."""
         task = asyncio.current_task()
-        assert task is not None, "a consumer is read by tasks"
-        assert state.current is not None, "records come from a batch"
+        assert task is not None, "a consumer must be read from an asyncio task"
+        assert state.current is not None, "a lease needs a current batch"
         state.was_read = state.has_unsent_input = True
         lease = Lease(task, state, state.version, state.current, offset, count, now, object())
         _TOKEN.set(lease.token)
@@ -172,7 +172,7 @@ class Leases:
             if now - lease.since > limit_s and not lease.reported_overdue:
                 lease.reported_overdue = True
                 logger.warning(
-                    "%s-%d at offset %d has been with task %s for %.0f s; "
+                    "%s-%d at offset %d has been held by task %s for %.0f s; "
                     "it is not committed until that task reads again or calls commit()",
                     *lease.state.place,
                     lease.offset,
@@ -189,7 +189,8 @@ class Leases:
             # Once the exception has been retrieved, asyncio no longer logs it, so it is logged
             # here.
             logger.warning(
-                "task %s failed with %s-%d at offset %d unfinished, which is delivered again",
+                "task %s failed with %s-%d at offset %d unfinished; the record will be delivered "
+                "again",
                 task.get_name(),
                 *lease.state.place,
                 lease.offset,

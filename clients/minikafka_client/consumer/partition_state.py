@@ -151,7 +151,7 @@ class PartitionState:
 
     def _close_batch(self) -> None:
         if self.records:
-            assert self.current is not None, "the records came from it"
+            assert self.current is not None, "decoded records must belong to the current batch"
             self.batches.appendleft(self.current.rest_from(self.position))
             self.buffered_bytes += self.current.size_bytes
             self.records.clear()

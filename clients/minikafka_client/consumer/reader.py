@@ -205,7 +205,7 @@ class Reader:
 
     def _refill(self, state: PartitionState) -> None:
         """Wake the fetcher if taking the last batch brought the buffer below the threshold."""
-        assert state.current is not None, "a batch was taken"
+        assert state.current is not None, "a batch must have been taken from the buffer"
         if 0 < self._refill_below_bytes - state.buffered_bytes <= state.current.size_bytes:
             self._subscriptions.fetch_due.set()
 
@@ -228,7 +228,7 @@ def _deserialize_batch(
 
     If the very first record is unreadable, take it and raise DeserializationError.
     """
-    assert state.current is not None, "its records are open"
+    assert state.current is not None, "the current batch must be decoded"
     raw = state.records
     records = [_deserialize(deserializer, raw.popleft())]
     while raw:

@@ -108,7 +108,11 @@ class ConsumerRuntime:
         try:
             await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
         except Timeout as error:
-            logger.warning("some partitions will begin where they end once reachable: %s", error)
+            logger.warning(
+                "some end offsets are unknown; those partitions will start at their end once "
+                "they are reachable: %s",
+                error,
+            )
 
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope
@@ -149,7 +153,9 @@ class ConsumerRuntime:
 
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
         if self._settings.is_member:
-            raise ConfigError("the group assigns partitions: give topics or assign, not both")
+            raise ConfigError(
+                "the group assigns partitions: pass topics or call assign(), not both"
+            )
         for place, state in list(self.subscriptions.assigned.items()):
             if place not in offsets:
                 if self._committer is not None:
@@ -222,7 +228,7 @@ class ConsumerRuntime:
             self._closing = self._scope.spawn(self._close(leaving, timeout_s), "closing")
         if self.in_hook or self._closing.done():
             return  # Closing waits for the hook, so the hook must not wait for closing.
-        assert self._leaving is not None, "closing begins with it"
+        assert self._leaving is not None, "closing must have started the leave task"
         self.subscriptions.leases.stop_waiting_for_caller()
         try:
             await asyncio.wait([self._closing], timeout=timeout_s)
@@ -243,7 +249,10 @@ class ConsumerRuntime:
         if not leaving.cancelled():
             return leaving.result()
         if self._committer is not None:
-            text = f"group {self._settings.group_id}: closed before committing and leaving was done"
+            text = (
+                f"group {self._settings.group_id}: the consumer closed before it had committed "
+                "and left"
+            )
             logger.warning("%s", self.cluster.explain(text))
         return None
 

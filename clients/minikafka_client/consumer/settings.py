@@ -68,7 +68,7 @@ class ConsumerSettings(NamedTuple):
     def check(self) -> None:
         """Raise ConfigError for an invalid option that would otherwise fail in the background."""
         if self.group_id == "" or not isinstance(self.group_id, str | None):
-            raise ConfigError(f"group is {self.group_id!r}: a name, or None for no group")
+            raise ConfigError(f"group is {self.group_id!r}: pass a name, or None for no group")
         at_least("fetch_max_wait_ms", self.fetch.max_wait_ms, 0)
         at_least("fetch_min_bytes", self.fetch.min_bytes, 0)
         at_least("fetch_max_bytes", self.fetch.max_bytes, 1)
@@ -78,14 +78,14 @@ class ConsumerSettings(NamedTuple):
         for name in ("on_assigned", "on_revoked", "on_lost", "on_deserialization_error"):
             hook = getattr(self, name)
             if hook is not None and not callable(hook):
-                raise ConfigError(f"{name} is {hook!r}: a function of one argument is needed")
+                raise ConfigError(f"{name} is {hook!r}, but must be a function of one argument")
             check_hook(hook)
 
 
 def one_of(name: str, given: str, choices: Mapping[str, T]) -> T:
     """Return `choices[given]`, or raise a ConfigError that lists the choices for option `name`."""
     if given not in choices:
-        raise ConfigError(f"{name} is {given!r}: {' or '.join(map(repr, choices))}")
+        raise ConfigError(f"{name} is {given!r}, but must be {' or '.join(map(repr, choices))}")
     return choices[given]
 
 
@@ -113,4 +113,4 @@ def topic_pattern(given: str | re.Pattern[str] | None) -> re.Pattern[str] | None
     try:
         return None if given is None else re.compile(given)
     except (re.error, TypeError) as error:
-        raise ConfigError(f"pattern {given!r} is no regular expression: {error}") from None
+        raise ConfigError(f"pattern {given!r} is not a valid regular expression: {error}") from None

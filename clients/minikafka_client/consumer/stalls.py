@@ -63,11 +63,11 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
     if state.paused or state.records or state.batches:
         return None
     if state.fetch_offset < 0:
-        return "the offset to begin at cannot be looked up", True
+        return "the start offset cannot be looked up", True
     if state.fetch_failure is not None:
         return f"it cannot be fetched: {state.fetch_failure}", True
     if state.lag or now > state.answer_due + _LATE_S:
-        return "its broker sends nothing", False
+        return "its broker sends no records", False
     if state.end_offset < state.high_watermark:
         return "a transaction is open", False
     return None

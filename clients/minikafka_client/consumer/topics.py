@@ -82,7 +82,8 @@ class TopicTracker:
         }
         if new := missing - self._missing:
             logger.warning(
-                "%s: UNKNOWN_TOPIC_OR_PARTITION: waiting for the topic to grow", describe(new)
+                "%s: UNKNOWN_TOPIC_OR_PARTITION: waiting for the partitions to be created",
+                describe(new),
             )
         self._missing = missing
 
@@ -110,7 +111,11 @@ class TopicTracker:
         try:
             await ask_leaders(self._cluster, asked, found, deadline, isolation_level)
         except ClientError as error:
-            logger.info("some partitions will begin where they end when assigned: %s", error)
+            logger.info(
+                "some end offsets are unknown; those partitions will start at their end when "
+                "they are assigned: %s",
+                error,
+            )
         self._latest = {place: each.offset for place, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:

@@ -152,6 +152,6 @@ class ModernMembership(Membership):
         try:
             await self._cluster.refresh(self._topics, config.request_timeout_s, create=False)
         except (NotConnected, Timeout) as error:
-            logger.debug("no metadata for the assigned topic ids: %s", error)
+            logger.debug("could not fetch metadata for the assigned topic ids: %s", error)
         if not self._named_additions():
             await self._reconciliation_due.wait(config.retry_backoff_max_ms / 1000)

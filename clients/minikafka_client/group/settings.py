@@ -60,7 +60,7 @@ def group_settings(
             ),
         }
     else:
-        raise ConfigError(f"group_protocol is {protocol!r}: 'classic' or 'consumer'")
+        raise ConfigError(f"group_protocol is {protocol!r}, but must be 'classic' or 'consumer'")
     for name, (value, advice) in foreign.items():
         if value is not None:
             raise ConfigError(f"{name} is not an option of group_protocol={protocol!r}: {advice}")
@@ -71,7 +71,7 @@ def group_settings(
         heartbeat_interval_ms = min(_HEARTBEAT_INTERVAL_MS, session_timeout_ms // 3)
     elif heartbeat_interval_ms >= session_timeout_ms:
         logger.warning(
-            "the group will remove this member again and again: set heartbeat_interval_ms (%d) "
+            "the group will remove this member repeatedly: set heartbeat_interval_ms (%d) "
             "to at most a third of session_timeout_ms (%d)",
             heartbeat_interval_ms,
             session_timeout_ms,
@@ -91,7 +91,8 @@ def group_settings(
 def _assignors(given: Sequence[str | Assignor]) -> tuple[Assignor, ...]:
     if not given or not all(isinstance(each, Assignor) or each in ASSIGNORS for each in given):
         raise ConfigError(
-            f"assignors are {given!r}: a list of Assignor objects or of {', '.join(ASSIGNORS)}"
+            f"assignors are {given!r}: pass a list of Assignor objects or of the names "
+            f"{', '.join(ASSIGNORS)}"
         )
     return tuple(
         each

@@ -82,7 +82,7 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
 
 _ADVICE: Final = {
     "retries message_send_max_retries": "records are retried until delivery_timeout_ms",
-    "max_block_ms": "send() never blocks; await ready(timeout_ms) waits for room",
+    "max_block_ms": "send() never blocks; await ready(timeout_ms) waits for buffer space",
     "batch_num_messages": "batches are limited by batch_bytes",
     "queue_buffering_max_messages": "the buffer is limited by buffer_bytes",
     "partitioner_class": "pass a function as partitioner",
@@ -100,7 +100,9 @@ _ADVICE: Final = {
     "oauth_cb sasl_oauth_token_provider sasl_login_callback_handler_class": (
         "pass a function as sasl_token_provider"
     ),
-    "sasl_kerberos_service_name sasl_kerberos_domain_name": "see sasl_mechanism; GSSAPI is not one",
+    "sasl_kerberos_service_name sasl_kerberos_domain_name": (
+        "see sasl_mechanism; GSSAPI is not supported"
+    ),
     "ssl_truststore_password ssl_keystore_password": _CONVERT_TO_PEM,
     "ssl_certificate_pem ssl_key_pem ssl_keystore_certificate_chain ssl_keystore_key": (
         "Python reads them from files only: use ssl_certfile and ssl_keyfile"
@@ -112,7 +114,7 @@ _ADVICE: Final = {
     "loop": "leave it out, the running loop is used",
     "socket_options": "see socket_keepalive_enable; TCP_NODELAY is always set",
     "socket_nagle_disable": "leave it out, TCP_NODELAY is always set",
-    "socket_connection_setup_timeout_max_ms": "connect_timeout_ms does not grow",
+    "socket_connection_setup_timeout_max_ms": "use connect_timeout_ms, which does not grow",
     "client_dns_lookup broker_address_family": "leave it out, all addresses of a host are tried",
     "send_buffer_bytes receive_buffer_bytes socket_send_buffer_bytes socket_receive_buffer_bytes": (
         "leave it out, the system sizes socket buffers"

@@ -54,7 +54,7 @@ def assignors(value: Any) -> list[str]:
         name = str(getattr(each, "name", each)).strip()
         short = name.rpartition(".")[2].removesuffix("Assignor").replace("-", "").lower()
         if short not in _ASSIGNORS:
-            raise ValueError(f"{name!r} is not built in: pass an assignor of your own in assignors")
+            raise ValueError(f"{name!r} is not built in: pass a custom Assignor in assignors")
         found.append(_ASSIGNORS[short])
     return found
 

@@ -76,7 +76,7 @@ class BulkSend:
         values = self._snapshot(values, "value")
         keys = None if keys is None else self._snapshot(keys, "key")
         if keys is not None and len(keys) != len(values):
-            raise ConfigError(f"{len(keys)} keys for {len(values)} values")
+            raise ConfigError(f"send_many got {len(keys)} keys for {len(values)} values")
         try:
             async with asyncio.timeout_at(deadline):
                 await self._append_all(keys or [None] * len(values), values, deadline)

@@ -45,7 +45,7 @@ class ProducerConfig:
 
     def __post_init__(self) -> None:
         if self.acks not in (ACKS_ALL, 0, 1) or not isinstance(self.acks, int):
-            raise ConfigError(f"acks is {self.acks!r}: 'all', 0 or 1")
+            raise ConfigError(f"acks is {self.acks!r}, but must be 'all', 0 or 1")
         at_least("linger_ms", self.linger_ms, 0)
         if self.batch_bytes is not None:
             at_least("batch_bytes", self.batch_bytes, 1)
@@ -57,7 +57,7 @@ class ProducerConfig:
         at_least("transaction_timeout_ms", self.transaction_timeout_ms, 1)
         for name, hook in (("partitioner", self.partitioner), ("on_failure", self.on_failure)):
             if hook is not None and not callable(hook):
-                raise ConfigError(f"{name} is {hook!r}, a function is needed")
+                raise ConfigError(f"{name} is {hook!r}, but must be a function")
             check_hook(hook)
         self._check_guarantees()
         self._check_compression()
@@ -98,13 +98,15 @@ class ProducerConfig:
         if name is None:
             return
         if not isinstance(name, str) or not name:
-            raise ConfigError(f"transactional_id is {name!r}, a non-empty string is needed")
+            raise ConfigError(f"transactional_id is {name!r}, but must be a non-empty string")
         if not self.idempotent:
             raise ConfigError("transactional_id needs idempotence and acks='all'")
 
     def _check_compression(self) -> None:
         if self.compression is not None and self.compression not in CODEC_NAMES:
-            raise ConfigError(f"no codec is named {self.compression!r}: gzip, snappy, lz4 or zstd")
+            raise ConfigError(
+                f"no codec is named {self.compression!r}: use gzip, snappy, lz4 or zstd"
+            )
         try:
             compress(self.codec, b"probe")
         except MissingExtraError as error:

@@ -164,7 +164,7 @@ class IncompleteBatches:
         """Raise BufferFull if the incomplete records use all of `buffer_bytes`."""
         if self.size_bytes >= self._buffer_bytes:
             raise BufferFull(
-                f"{self.size_bytes} bytes wait to be acknowledged (buffer_bytes is "
+                f"{self.size_bytes} bytes are waiting to be acknowledged (buffer_bytes is "
                 f"{self._buffer_bytes}): await producer.ready() before sending more"
             )
 

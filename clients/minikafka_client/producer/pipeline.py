@@ -189,7 +189,9 @@ class Pipeline:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
                     await self.sender.without_linger(self.incomplete.wait_for_room)
             except TimeoutError:
-                raise BufferFull(f"no room in the buffer: {self.incomplete.describe()}") from None
+                raise BufferFull(
+                    f"the buffer is still full: {self.incomplete.describe()}"
+                ) from None
         elif self.accumulator.turn_is_long:
             await yield_to_loop()
         if not self.is_open:

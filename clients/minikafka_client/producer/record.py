@@ -116,5 +116,5 @@ def _check_integer(name: str, given: object, start: int, stop: int) -> int:
         raise TypeError(f"{name} must be int, not {type(given).__name__}")
     number = given.__index__()
     if not start <= number < stop:
-        raise ConfigError(f"{name} is {number}, outside of {start} to {stop - 1}")
+        raise ConfigError(f"{name} is {number}, but must be from {start} to {stop - 1}")
     return number

@@ -146,7 +146,7 @@ class ResponseHandler:
         _, value = key_and_value(batch.payloads[0])
         reason = (
             f"a record of {len(value or b'')} bytes ({len(batch.encoded)} as sent) "
-            f"exceeds {setting}: raise that, or use compression"
+            f"exceeds {setting}: raise that limit, or use compression"
         )
         self._incomplete.complete(batch, BrokerError(code, batch.location, reason))
 

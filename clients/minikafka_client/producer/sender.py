@@ -185,7 +185,7 @@ class Sender:
 
     def _send(self, leader: int, batches: _Batches) -> None:
         channel = self._cluster.connected(leader)
-        assert channel is not None, "_is_ready has checked it in this turn"
+        assert channel is not None, "_is_ready has just checked the connection"
         try:
             version = channel.version_of(ApiKey.PRODUCE, self._admission.produce_at_most)
         except UnsupportedApi as error:
@@ -344,8 +344,8 @@ class Sender:
 
 
 def _no_response(batches: _Batches, failure: ChannelError | None) -> NotConnected:
-    text = str(failure or "missing in the response")
+    text = str(failure or "the partition is missing from the Produce response")
     size = sum(len(batch.encoded) for _, batch in batches.values())
     if isinstance(failure, ConnectionLost) and size >= _SUSPICIOUS_BYTES:
-        text += f" (if the broker takes no request of {size} bytes, set max_request_bytes)"
+        text += f" (if the broker rejects requests of {size} bytes, set max_request_bytes)"
     return NotConnected(text)

@@ -83,7 +83,7 @@ class Transaction:
             try:
                 await self._manager.abort(min(deadline, briefly))
             except ClientError as failure:
-                logger.warning("while aborting after %r: %s", error, failure)
+                logger.warning("could not abort the transaction after %r: %s", error, failure)
 
     def _rewind(self) -> None:
         if self._consumer is not None:

@@ -103,7 +103,9 @@ class TransactionManager:
             self._start_abort(transaction, reason)
             if not await _ended(transaction, deadline):
                 logger.warning(
-                    "%s: closed before it ended; its coordinator will end it", self._name
+                    "%s: the producer closed before the transaction ended; its coordinator will "
+                    "finish it",
+                    self._name,
                 )
         finally:
             self._fatal = self._fatal or reason
@@ -118,7 +120,9 @@ class TransactionManager:
             if previous.state is _State.OPEN and previous.owner is caller:
                 raise TransactionStateError(f"{self._name} is open: transactions cannot be nested")
             if not await _ended(previous, deadline):
-                raise Timeout(self._cluster.explain(f"{self._name}: the previous has not ended"))
+                raise Timeout(
+                    self._cluster.explain(f"{self._name}: the previous transaction has not ended")
+                )
         self._raise_if_fatal()
         self._in_doubt.pop(caller, None)
         self._latest = _Transaction(caller, consumer)
@@ -222,7 +226,9 @@ class TransactionManager:
         if consumer is None or transaction is None or transaction.state is not _State.OPEN:
             return
         if transaction.consumer is consumer:
-            self.fail(_InputRewound("a task that could not begin its own has rewound the consumer"))
+            self.fail(
+                _InputRewound("another task failed to begin a transaction and rewound the consumer")
+            )
 
     def has_failed_with(self, error: BaseException) -> bool:
         """Return whether `error` is the error that made the latest transaction fail."""
@@ -325,7 +331,7 @@ class TransactionManager:
             if isinstance(error, BrokerError) and error.code in STALE_EPOCH:
                 self._fatal = ProducerFenced(
                     f"a newer producer has transactional_id {self._requests.transactional_id!r}: "
-                    "close this one, and give each running instance an id of its own"
+                    "close this producer, and give each running instance a unique id"
                 )
             logger.error("%s: the producer cannot continue: %s", self._name, self._fatal)
         self._commits.value += transaction.committed

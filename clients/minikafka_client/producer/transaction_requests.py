@@ -190,7 +190,7 @@ class TransactionRequests:
         if group.member_id and not self._has_warned:
             self._has_warned = True
             logger.warning(
-                "group %s: a broker before Kafka 2.5 takes a transaction's offsets from former "
+                "group %s: a broker before Kafka 2.5 accepts a transaction's offsets from former "
                 "members too (KIP-447): only transactional_id fences them",
                 group.group_id,
             )

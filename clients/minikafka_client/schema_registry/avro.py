@@ -133,7 +133,9 @@ class AvroDeserializer(RegistryDeserializer[T]):
             resolution.limits.reset()
             record: Any = schemaless_reader(buffer, parsed, None)
             if self._validate and (left := len(payload) - buffer.tell()):
-                raise ValueError(f"{left} bytes follow the value: not written with this schema")
+                raise ValueError(
+                    f"{left} bytes follow the value, so it was not written with this schema"
+                )
             return record["value"]
 
         return decode

@@ -75,7 +75,7 @@ def _rescaled(value: Any, attributes: dict[str, Any]) -> Any:
         return value
     precision, scale = attributes["precision"], attributes.get("scale", 0)
     exact = Context(precision, traps=[Inexact, InvalidOperation])
-    refusal = f"{value} is no decimal of precision {precision} and scale {scale}"
+    refusal = f"{value} does not fit a decimal of precision {precision} and scale {scale}"
     if not value.is_finite():
         raise ValueError(refusal)
     try:

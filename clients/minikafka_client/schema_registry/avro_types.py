@@ -147,7 +147,7 @@ def _from_json(of: AvroType, value: Any) -> Any:
                 for each in of.fields
             }
         case _:
-            raise ValueError(f"the default {value!r} is no {of.name}")
+            raise ValueError(f"the default {value!r} is not a valid {of.name}")
 
 
 def _first_branch(union: AvroType, value: Any) -> tuple[str, Any]:

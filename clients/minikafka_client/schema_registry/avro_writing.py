@@ -243,7 +243,7 @@ def _plain(of: AvroType) -> Check:
         if not isinstance(value, expected):
             raise _mismatch(value, of.name)
         if symbols is not None and value not in symbols:
-            raise ValueError(f"{value!r:.80} is no symbol of {of.name}")
+            raise ValueError(f"{value!r:.80} is not a symbol of {of.name}")
         return value
 
     return check

@@ -48,7 +48,7 @@ class Transport:
     ) -> None:
         self._urls = [_parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         if not self._urls:
-            raise ConfigError("no schema registry URL")
+            raise ConfigError("no schema registry URL was given")
         if basic_auth is not None and (bearer_token is not None or isinstance(basic_auth, str)):
             raise ConfigError("pass either basic_auth=(user, password) or bearer_token")
         self._headers = {
@@ -148,7 +148,9 @@ class Transport:
             async for chunk in response.content.iter_any():
                 content += chunk
                 if len(content) > _RESPONSE_MAX_BYTES:
-                    raise SchemaRegistryError(f"a response of over {_RESPONSE_MAX_BYTES} bytes")
+                    raise SchemaRegistryError(
+                        f"the response is larger than {_RESPONSE_MAX_BYTES} bytes"
+                    )
             return response.status, content
 
 
@@ -160,7 +162,7 @@ def _read_response(where: str, status: int, content: bytearray) -> Any:
     if status < 300 and document is not None:
         return document
     fields = document if isinstance(document, dict) else {}
-    message = fields.get("message") or "not a registry's response"
+    message = fields.get("message") or "the response is not from a schema registry"
     if status == _UNAUTHORIZED:
         message = f"{fields.get('message', 'Unauthorized')}: check basic_auth or bearer_token"
     raise SchemaRegistryError(
@@ -178,7 +180,7 @@ def _parse(text: str) -> SplitResult:
     except ValueError:
         is_valid = False
     if not is_valid:  # The message omits the URL, which may contain a password.
-        raise ConfigError("a schema registry URL has the form http[s]://host[:port][/path]")
+        raise ConfigError("a schema registry URL must have the form http[s]://host[:port][/path]")
     return url
 
 

@@ -65,7 +65,7 @@ class Registration:
         if unknown := sorted(options.keys() - known.keys()):
             raise UnknownOption(f"{unknown[0]} is not one of the options {', '.join(known)}")
         if not isinstance(registry, SchemaRegistry):
-            raise ConfigError("the first argument of a serializer is a SchemaRegistry")
+            raise ConfigError("the first argument of a serializer must be a SchemaRegistry")
         self.registry = registry
         self.subject_of = options.get("subject_name_strategy", topic_name_strategy)
         self.uses_latest = options.get("use_latest_version", False)
@@ -85,7 +85,9 @@ class Registration:
         if self.uses_latest or schema is None:
             latest = await registry.lag.wait_out(partial(registry.get_version, subject))
             if (kind := latest.schema.schema_type) != self._schema_type:
-                raise ConfigError(f"the latest of {subject} is {kind}, not {self._schema_type}")
+                raise ConfigError(
+                    f"the latest schema of {subject} is {kind}, not {self._schema_type}"
+                )
             return WriterSchema(latest.schema_id, latest.schema, qualified(latest.subject, subject))
         if self._registers:
             schema_id = await registry.register(subject, schema, normalize=normalize)

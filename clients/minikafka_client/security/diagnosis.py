@@ -11,8 +11,8 @@ _ADVICE: Final = {
     (2, 7, 18, 19, 20, 21): (
         "it must be signed by a CA in ssl_cafile, or by an intermediate that the broker sends"
     ),
-    (9, 10): "check the dates of it and of its CAs, and this machine's clock",
-    (24, 25, 32, 79): "one of its issuers may not sign certificates",
+    (9, 10): "check the dates of the certificate and its CAs, and this machine's clock",
+    (24, 25, 32, 79): "one of its issuers is not allowed to sign certificates",
     (26,): "its key usages do not allow serverAuth",
     (62, 64): "connect by a name that it lists, or see ssl_check_hostname",
     (66, 67, 68): "it and its CAs need keys of 2048 bits (RSA) and signatures by SHA-256 or better",
@@ -53,7 +53,9 @@ def _tls_problem(cause: BaseException) -> str | None:
         return f"the broker's certificate was not accepted ({cause.verify_message}){advice}"
     reason = str(getattr(cause, "reason", "")) if isinstance(cause, ssl.SSLError) else ""
     if "CERTIFICATE" in reason or "UNKNOWN_CA" in reason:
-        return f"the broker wants a client certificate that it trusts ({reason}): see ssl_certfile"
+        return (
+            f"the broker requires a client certificate that it trusts ({reason}): see ssl_certfile"
+        )
     if "KEY_TOO_SMALL" in reason or reason == "WRONG_SIGNATURE_TYPE":
         return f"the broker's key or signature is too weak for OpenSSL's security level ({reason})"
     if any(word in reason for word in ("HANDSHAKE_FAILURE", "VERSION", "PROTOCOL")):

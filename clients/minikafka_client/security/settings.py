@@ -105,7 +105,9 @@ class Security(NamedTuple):
                 )
             protocol = "SASL_SSL" if sasl_given else "SSL" if tls_given else "PLAINTEXT"
         if protocol not in _PROTOCOLS:
-            raise ConfigError(f"security_protocol is {protocol!r}: one of {', '.join(_PROTOCOLS)}")
+            raise ConfigError(
+                f"security_protocol is {protocol!r}, but must be one of {', '.join(_PROTOCOLS)}"
+            )
         uses_tls, uses_sasl = protocol.endswith("SSL"), protocol.startswith("SASL")
         unused = ([] if uses_tls else tls_given) + ([] if uses_sasl else sasl_given)
         if unused:
@@ -178,7 +180,7 @@ def _certificates(pem: str) -> bytes:
         der = b"".join(map(a2b_base64, re.findall(_CERTIFICATE, pem)))
         SSLContext(PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)
     except (ValueError, TypeError, SSLError) as error:
-        raise ConfigError("ssl_cadata is not a text with certificates in PEM format") from error
+        raise ConfigError("ssl_cadata does not contain certificates in PEM format") from error
     return der
 
 
@@ -187,7 +189,9 @@ def _credentials(options: SecurityOptions) -> SaslCredentials:
     default = "PLAIN" if provider is None else "OAUTHBEARER"
     mechanism = (options.get("sasl_mechanism") or default).upper()
     if mechanism not in _MECHANISMS:
-        raise ConfigError(f"sasl_mechanism is {mechanism!r}: one of {', '.join(_MECHANISMS)}")
+        raise ConfigError(
+            f"sasl_mechanism is {mechanism!r}, but must be one of {', '.join(_MECHANISMS)}"
+        )
     if mechanism == "OAUTHBEARER":
         if not callable(provider):
             raise ConfigError("OAUTHBEARER needs a function as sasl_token_provider")

@@ -106,7 +106,10 @@ class DeadLetters:
                 code = refusal.code
             else:
                 if len(names) < len(facts):
-                    text = "%s had no room for all dead-letter headers of %s-%d at offset %d"
+                    text = (
+                        "%s: dropped dead-letter headers of %s-%d at offset %d to fit the size "
+                        "limit"
+                    )
                     logger.warning(text, self.topic, *record[:3])
                 return
             finally:

@@ -41,7 +41,7 @@ class FeedSettings:
 
     def __post_init__(self) -> None:
         if self.order not in get_args(Order):
-            raise ConfigError(f"order is {self.order!r}: 'key', 'partition' or 'none'")
+            raise ConfigError(f"order is {self.order!r}, but must be 'key', 'partition' or 'none'")
         at_least("max_pending", self.max_pending, 1)
         at_least("commit_interval_ms", self.commit_interval_ms, 1)
         at_least("drain_timeout_ms", self.drain_timeout_ms, 0)
@@ -94,7 +94,7 @@ class Feed:
             except ClientError as error:
                 if not error.retriable or self.consumer.failure is not None:
                     raise
-                logger.warning("reading goes on after: %s", error)
+                logger.warning("continuing to read after a retriable error: %s", error)
 
     def resume_if_room(self, window: PartitionWindow) -> None:
         """Resume a paused partition once its window is at most half full."""
@@ -181,7 +181,9 @@ class Feed:
             try:
                 await self._commit(windows, self._rebalance_timeout_ms / 4)
             except ClientError as error:
-                logger.warning("finished records will be handled again: %s", error)
+                logger.warning(
+                    "the commit failed, so finished records will be handled again: %s", error
+                )
         finally:
             for place in places:
                 del self.windows[place]

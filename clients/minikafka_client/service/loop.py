@@ -184,5 +184,7 @@ class ServiceLoop(ABC):
         if self._failure is None:
             self._failure = failure
         else:
-            logger.error("%s failed, too", task_name, exc_info=failure)
+            logger.error(
+                "%s also failed while the service was stopping", task_name, exc_info=failure
+            )
         self.stop()

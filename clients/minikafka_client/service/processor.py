@@ -101,7 +101,7 @@ class RecordProcessor:
         handler: object = self.handler
         retry: object = self.retry
         if not callable(handler):
-            raise ConfigError(f"the handler is {handler!r}: the first argument is a function")
+            raise ConfigError(f"the handler is {handler!r}: the first argument must be a function")
         check_hook(handler)
         if not isinstance(retry, Retry):
             raise ConfigError(f"retry is {retry!r}: pass Retry(attempts=...)")
@@ -235,10 +235,12 @@ class RecordProcessor:
         # `Service.run` notice the cancellation and abandon the job.
         await yield_to_loop()
         if self.dead_letters is None:
-            failure.add_note("Pass dead_letter_topic= to set such records aside and go on.")
+            failure.add_note("Pass dead_letter_topic= to set such records aside and continue.")
             raise failure
         cause = failure.__cause__ or failure
         job.obstacle = f"its dead letter is not written to {self.dead_letters.topic} yet"
         await self.dead_letters.send(job.record, job.attempts, cause, job.trace or copy_context())
         self._dead.value += 1
-        logger.error("moved to %s: %s", self.dead_letters.topic, failure, exc_info=cause)
+        logger.error(
+            "moved to %s after a failure: %s", self.dead_letters.topic, failure, exc_info=cause
+        )

@@ -88,7 +88,7 @@ class QueueWorkers:
             except ClientError as error:
                 if not error.retriable or self._consumer.failure is not None:
                     raise
-                logger.warning("reading goes on after: %s", error)
+                logger.warning("continuing to read after a retriable error: %s", error)
 
     # --- one record
 
@@ -121,7 +121,7 @@ class QueueWorkers:
                 delay_s = await self._processor.attempt(work)
             # These errors are raised only if there is no dead-letter topic.
             except (HandlerError, DeserializationError) as failure:
-                logger.error("rejected: %s", failure, exc_info=failure.__cause__)
+                logger.error("the record was rejected: %s", failure, exc_info=failure.__cause__)
                 return consumer.reject
             if delay_s is None:
                 return consumer.accept if work.failure is None else consumer.reject
@@ -178,12 +178,14 @@ class QueueWorkers:
     async def _abandon(self, work: Work) -> None:
         """Log an unfinished record, and write its dead letter if this was its last delivery."""
         record, letters = work.record, self._processor.dead_letters
-        assert isinstance(record, ShareRecord), "it came from the share consumer"
+        assert isinstance(record, ShareRecord), "a share consumer returns ShareRecords"
         where = "{}-{} at offset {}".format(*record[:3])
         if record.delivery_count < self.delivery_limit:
-            logger.warning("%s is unfinished and will be repeated", where)
+            logger.warning("%s is unfinished and will be delivered again", where)
             return
-        cause: BaseException = work.failure or TimeoutError("the service has stopped meanwhile")
+        cause: BaseException = work.failure or TimeoutError(
+            "the service stopped before the handler finished"
+        )
         if letters is not None:
             try:
                 async with asyncio.timeout(_LAST_LETTERS_S):

@@ -101,7 +101,9 @@ class Scheduler:
             window.stop_after(-1)
         cancelled = []
         for job in [each for each in self.in_progress if each.window in windows]:
-            logger.warning("%s-%d at offset %d is unfinished and will be repeated", *job.record[:3])
+            logger.warning(
+                "%s-%d at offset %d is unfinished and will be delivered again", *job.record[:3]
+            )
             if job in self._retries:
                 self._retries.pop(job)[1].cancel()
             else:

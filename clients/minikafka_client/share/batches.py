@@ -58,7 +58,9 @@ def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: boo
                 raw = view[at : at + header.size_bytes]
                 try:
                     if check_crcs and not has_valid_crc(raw):
-                        raise CorruptData(f"{place[0]}-{place[1]}: CRC of the batch at {first}")
+                        raise CorruptData(
+                            f"{place[0]}-{place[1]}: wrong CRC of the batch at offset {first}"
+                        )
                     if not header.is_control:
                         records += _delivered(FetchedBatch(place, raw, header, first, end), counts)
                 except ClientError as unreadable:
@@ -66,7 +68,7 @@ def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: boo
                     others |= dict.fromkeys(counts, AcknowledgeType.RELEASE)
             read_to = end
     except CorruptRecordError as damage:
-        error = CorruptData(f"{place.topic}-{place.partition} behind offset {read_to}: {damage}")
+        error = CorruptData(f"{place.topic}-{place.partition} after offset {read_to}: {damage}")
     if len(records) < sum(each.last_offset - each.first_offset + 1 for each in ranges):
         known = {record.offset for record in records}.union(others)
         for offset, _ in _delivery_counts(ranges, 0, lasts[-1] + 1):

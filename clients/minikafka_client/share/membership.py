@@ -42,7 +42,7 @@ _HEARTBEAT_TIMEOUT_S: Final = 10.0
 _NO_PARTITIONS_AFTER_S: Final = 15.0
 _NO_PARTITIONS: Final = (
     "group %s gives this worker no partitions: either its topics do not exist, or the brokers "
-    "cannot create __share_group_state; `minikafka doctor` tells"
+    "cannot create __share_group_state; run `minikafka doctor` to find out"
 )
 
 
@@ -100,7 +100,10 @@ class ShareMembership:
         """Send one heartbeat, and return the seconds until the next one is due."""
         answer = await self._ask(self._epoch, self._cluster.deadline(_HEARTBEAT_TIMEOUT_S))
         if answer.error_code in _DROPPED and self._epoch != _JOIN_EPOCH:
-            text = "group %s: joining again: it has removed this member; was the loop blocked?"
+            text = (
+                "group %s: joining again: the group has removed this member; was the event loop "
+                "blocked?"
+            )
             logger.warning(text, self._settings.group)
             self._epoch = _JOIN_EPOCH
             return _FIRST_INTERVAL_S

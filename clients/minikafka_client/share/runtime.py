@@ -87,7 +87,9 @@ class ShareRuntime:
                 async with asyncio.timeout(self.cluster.remaining(deadline)):
                     await worker.answered.wait()
             except TimeoutError:
-                raise Timeout(self.cluster.explain("acknowledgements are unanswered")) from None
+                raise Timeout(
+                    self.cluster.explain("acknowledgements are unanswered at the timeout")
+                ) from None
         refusal, worker.refusal = worker.refusal, None
         if refusal is not None:
             raise refusal
@@ -182,10 +184,14 @@ class ShareRuntime:
                     if tasks := [*self._other_tasks, *self._session_tasks]:
                         await asyncio.wait(tasks)
             if any(session.unanswered for session in self._sessions.values()):
-                self.worker.not_acknowledged(Timeout(cluster.explain("closed before the answer")))
+                self.worker.not_acknowledged(
+                    Timeout(cluster.explain("the consumer closed before the broker responded"))
+                )
             await self.worker.membership.leave(deadline)
         except ClientError as error:
-            logger.warning("group %s: not left in order: %s", self.worker.settings.group, error)
+            logger.warning(
+                "group %s: could not leave the group cleanly: %s", self.worker.settings.group, error
+            )
         finally:
             await self._disconnect()
 

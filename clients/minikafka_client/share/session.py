@@ -199,7 +199,7 @@ class ShareSession:
             if held.partition not in refusals and locks.is_locked(held, now):
                 locks.lock(held, self._worker.now())
         if refusals and not self._has_warned:
-            logger.warning("locks are not renewed: %s", next(iter(refusals.values())))
+            logger.warning("record locks are not renewed: %s", next(iter(refusals.values())))
         self._has_warned = bool(refusals)
 
     async def _send(

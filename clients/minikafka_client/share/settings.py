@@ -36,10 +36,12 @@ class ShareSettings:
     def __post_init__(self) -> None:
         group: object = self.group
         if not (group and isinstance(group, str) and self.topics):
-            raise ConfigError("a share consumer needs a group and topics; patterns do not exist")
+            raise ConfigError(
+                "a share consumer needs a group and topics; patterns are not supported"
+            )
         start = self.start
         if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
-            raise ConfigError(f"start is {start!r}: 'earliest', 'latest' or 'by_duration:PT1H'")
+            raise ConfigError(f"start is {start!r}: use 'earliest', 'latest' or 'by_duration:PT1H'")
         at_least("max_records", self.max_records, 1)
         at_least("max_hold_ms", self.max_hold_ms, 0)
         at_least("fetch_max_wait_ms", self.fetch_max_wait_ms, 0)

@@ -33,7 +33,7 @@ class Trouble:
         now = self._now()
         if now - self._since.setdefault(what, now) >= _TOLD_AFTER_S:
             if what not in self._lasting:
-                logger.warning("group %s: %s fail at present: %s", self._group, what, reason)
+                logger.warning("group %s: %s keep failing: %s", self._group, what, reason)
             self._lasting[what] = f"{what} fail: {reason}"
 
     def clear(self, what: str) -> None:

@@ -76,7 +76,9 @@ class Worker:
         self._refused.value += 1
         count = self._refused.value
         if count & (count - 1) == 0:  # Log only when the count is a power of two.
-            logger.warning("acknowledgements have failed, so records may come again: %s", error)
+            logger.warning(
+                "acknowledgements have failed, so records may be delivered again: %s", error
+            )
         self.refusal = self.refusal or error
 
 

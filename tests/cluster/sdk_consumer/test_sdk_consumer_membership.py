@@ -245,7 +245,7 @@ async def test_a_custom_assignor(world: World, cooperative: bool) -> None:
 async def test_an_invalid_assignment_is_raised(world: World) -> None:
     await world.create()
     wrong = Assignor("wrong", lambda members, _: {min(members): [TopicPartition(world.name, 9)]})
-    with pytest.raises(ConfigError, match=f"there is no {world.name}-9"):
+    with pytest.raises(ConfigError, match=f"{world.name}-9, which does not exist"):
         await take(await world.member(assignors=[wrong]), 1)
 
 
@@ -278,7 +278,7 @@ async def test_close_is_bounded_and_can_be_cancelled(world: World, protocol: str
         ({"server_assignor": "range"}, "use assignors"),
         ({"group_protocol": "new"}, "'classic' or 'consumer'"),
         ({"on_out_of_range": "raise"}, "on_out_of_range is"),
-        ({"pattern": "("}, "no regular expression"),
+        ({"pattern": "("}, "not a valid regular expression"),
         ({"on_lost": "log"}, "on_lost is"),
     ],
 )

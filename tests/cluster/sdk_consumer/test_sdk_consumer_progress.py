@@ -169,7 +169,7 @@ async def test_a_former_owner_cannot_overwrite_an_offset(world: World, protocol:
     await eventually(lambda: first.assignment and second.assignment)
     (kept,), (moved,) = first.assignment, second.assignment
     await second.commit({moved: 5})
-    with pytest.raises(BrokerError, match=f"has taken {moved.topic}-{moved.partition}"):
+    with pytest.raises(BrokerError, match=f"has revoked {moved.topic}-{moved.partition}"):
         await first.commit({kept: 1, moved: 1})
     assert await world.committed() == {kept.partition: 1, moved.partition: 5}
     with pytest.raises(BrokerError, match="abort the transaction"):

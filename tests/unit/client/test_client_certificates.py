@@ -109,7 +109,7 @@ async def test_a_final_dot_and_a_ca_in_one_line(
         ([issue("CN=broker", issue("CN=root", None, CA), LOCALHOST)], "CA in ssl_cafile"),
         ([issue("CN=broker", None, LOCALHOST)], "CA in ssl_cafile"),
         ([BELOW], "intermediate that the broker sends"),
-        ([issue("CN=forged", BROKER, LOCALHOST), BROKER], "may not sign"),
+        ([issue("CN=forged", BROKER, LOCALHOST), BROKER], "not allowed to sign"),
         ([issue("CN=localhost", ROOT, ELSEWHERE)], "a name that it lists"),
         ([issue("CN=broker", ROOT, LOCALHOST, days=0)], r"expired\): check the dates"),
         ([issue("CN=broker", ROOT, LOCALHOST, CLIENTS_ONLY)], "serverAuth"),
