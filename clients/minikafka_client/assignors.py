@@ -80,16 +80,18 @@ def run_assignor(assignor: Assignor, members: Members, counts: Counts) -> Assign
         ConfigError: The assignor returned an unknown member or partition.
     """
     result = assignor.assign(members, dict(counts))
-    if strangers := sorted(result.keys() - members.keys()):
+    if unknown_members := sorted(result.keys() - members.keys()):
         raise ConfigError(
-            f"assignor {assignor.name} assigned partitions to {strangers}, which are not members "
+            f"assignor {assignor.name} assigned partitions to {unknown_members}, which are not "
+            "members "
             "of the group"
         )
     found = {
-        member: [TopicPartition(*place) for place in result.get(member, ())] for member in members
+        member: [TopicPartition(*topic_partition) for topic_partition in result.get(member, ())]
+        for member in members
     }
-    for places in found.values():
-        for topic, partition in places:
+    for partitions in found.values():
+        for topic, partition in partitions:
             if not 0 <= partition < counts.get(topic, 0):
                 raise ConfigError(
                     f"assignor {assignor.name} assigned {topic}-{partition}, which does not exist"
@@ -111,12 +113,12 @@ def assign_range(members: Members, counts: Counts) -> Assignment:
     """
     found: Assignment = {member: [] for member in members}
     for topic in sorted(counts):
-        takers = [each for each in _in_order(members) if topic in members[each].topics]
-        if not takers:
+        subscribers = [each for each in _in_order(members) if topic in members[each].topics]
+        if not subscribers:
             continue
-        share, extra = divmod(counts[topic], len(takers))
+        share, extra = divmod(counts[topic], len(subscribers))
         start = 0
-        for index, member in enumerate(takers):
+        for index, member in enumerate(subscribers):
             stop = start + share + (index < extra)
             found[member] += [TopicPartition(topic, number) for number in range(start, stop)]
             start = stop
@@ -136,11 +138,11 @@ def assign_round_robin(members: Members, counts: Counts) -> Assignment:
     found: Assignment = {member: [] for member in members}
     order = _in_order(members)
     at = 0
-    for place in _places(counts):
+    for topic_partition in _all_partitions(counts):
         for step in range(len(order)):
             member = order[(at + step) % len(order)]
-            if place.topic in members[member].topics:
-                found[member].append(place)
+            if topic_partition.topic in members[member].topics:
+                found[member].append(topic_partition)
                 at = (at + step + 1) % len(order)
                 break
     return found
@@ -156,22 +158,28 @@ def assign_sticky(members: Members, counts: Counts) -> Assignment:
     Returns:
         The partitions by member id.
     """
-    places = _places(counts)
+    partitions = _all_partitions(counts)
     found: Assignment = {member: [] for member in members}
     taken: dict[TopicPartition, str] = {}
     # Newer generations go first, because a stale member may claim a partition that has moved.
     for member in sorted(_in_order(members), key=lambda each: -members[each].generation):
         subscription = members[member]
-        for place in subscription.owned:
-            known = place.partition < counts.get(place.topic, 0)
-            if known and place.topic in subscription.topics and place not in taken:
-                taken[place] = member
-                found[member].append(place)
-    for place in places:
-        if place not in taken:
-            takers = [each for each in _in_order(members) if place.topic in members[each].topics]
-            if takers:
-                found[min(takers, key=lambda each: len(found[each]))].append(place)
+        for topic_partition in subscription.owned:
+            known = topic_partition.partition < counts.get(topic_partition.topic, 0)
+            if (
+                known
+                and topic_partition.topic in subscription.topics
+                and topic_partition not in taken
+            ):
+                taken[topic_partition] = member
+                found[member].append(topic_partition)
+    for topic_partition in partitions:
+        if topic_partition not in taken:
+            subscribers = [
+                each for each in _in_order(members) if topic_partition.topic in members[each].topics
+            ]
+            if subscribers:
+                found[min(subscribers, key=lambda each: len(found[each]))].append(topic_partition)
     _balance(members, found)
     return found
 
@@ -192,14 +200,18 @@ def assign_cooperative(members: Members, counts: Counts) -> Assignment:
 def _withhold_moving(members: Members, found: Assignment) -> Assignment:
     newest = max((each.generation for each in members.values()), default=-1)
     owners = {
-        place: member
+        topic_partition: member
         for member, subscription in members.items()
         if subscription.generation == newest
-        for place in subscription.owned
+        for topic_partition in subscription.owned
     }
     return {
-        member: [place for place in places if owners.get(place, member) == member]
-        for member, places in found.items()
+        member: [
+            topic_partition
+            for topic_partition in partitions
+            if owners.get(topic_partition, member) == member
+        ]
+        for member, partitions in found.items()
     }
 
 
@@ -210,13 +222,17 @@ def _balance(members: Members, found: Assignment) -> None:
         moved = False
         for member in sorted(_in_order(members), key=lambda each: len(found[each])):
             topics = members[member].topics
-            for giver in sorted(_in_order(members), key=lambda each: -len(found[each])):
-                if len(found[giver]) - len(found[member]) < 2:
+            for donor in sorted(_in_order(members), key=lambda each: -len(found[each])):
+                if len(found[donor]) - len(found[member]) < 2:
                     break
-                giveable = [place for place in found[giver] if place.topic in topics]
-                if giveable:
-                    found[giver].remove(giveable[-1])
-                    found[member].append(giveable[-1])
+                movable = [
+                    topic_partition
+                    for topic_partition in found[donor]
+                    if topic_partition.topic in topics
+                ]
+                if movable:
+                    found[donor].remove(movable[-1])
+                    found[member].append(movable[-1])
                     moved = True
                     break
 
@@ -226,7 +242,7 @@ def _in_order(members: Members) -> list[str]:
     return sorted(members, key=lambda each: (members[each].instance_id or "\uffff", each))
 
 
-def _places(counts: Counts) -> list[TopicPartition]:
+def _all_partitions(counts: Counts) -> list[TopicPartition]:
     return [
         TopicPartition(topic, number) for topic in sorted(counts) for number in range(counts[topic])
     ]

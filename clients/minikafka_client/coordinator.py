@@ -54,13 +54,18 @@ class Coordinator:
         deadline: float,
         at_most: int | None = None,
         *,
-        patience_s: float | None = None,
+        response_timeout_s: float | None = None,
     ) -> R:
         """Send one request to the coordinator, without retries. See `Cluster.ask`."""
         node = COORDINATOR - await self.node_id(deadline)
         try:
             return await self._cluster.ask(
-                node, request, response, deadline, at_most=at_most, patience_s=patience_s
+                node,
+                request,
+                response,
+                deadline,
+                at_most=at_most,
+                response_timeout_s=response_timeout_s,
             )
         except (NotConnected, Timeout):
             self._node = None

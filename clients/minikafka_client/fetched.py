@@ -14,6 +14,7 @@ from minikafka.records.compression import decompress
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import DECOMPRESSED_LIMIT_BYTES, Headers, decode_records_as
 from minikafka_client.errors import ClientError, ConfigError, CorruptData
+from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import K, V
 from minikafka_client.value_decoder import decode_values
 
@@ -33,17 +34,17 @@ class TopicPartition(NamedTuple):
     partition: int
 
 
-def by_topic(places: Iterable[tuple[T, int]]) -> dict[T, list[int]]:
+def by_topic(partitions: Iterable[tuple[T, int]]) -> dict[T, list[int]]:
     """Group partition numbers by topic name or topic id, as requests list them."""
     topics: dict[T, list[int]] = {}
-    for topic, partition in places:
+    for topic, partition in partitions:
         topics.setdefault(topic, []).append(partition)
     return topics
 
 
-def describe(places: Iterable[TopicPartition]) -> str:
+def describe(partitions: Iterable[TopicPartition]) -> str:
     """Format partitions for a message, such as `orders-0, orders-1`."""
-    return ", ".join(f"{topic}-{partition}" for topic, partition in sorted(places))
+    return ", ".join(f"{topic}-{partition}" for topic, partition in sorted(partitions))
 
 
 class ConsumerRecord(NamedTuple, Generic[K, V]):
@@ -99,16 +100,17 @@ class FetchedBatch(Generic[K, V]):
         "topic",
     )
 
+    @accepts_old_keyword("place", "topic_partition")
     def __init__(
         self,
-        place: tuple[str, int],
+        topic_partition: tuple[str, int],
         data: memoryview,
         header: BatchHeader,
         first_offset: int,
         next_offset: int,
         records: list[ConsumerRecord[K, V]] | None = None,
     ) -> None:
-        self.topic, self.partition = place
+        self.topic, self.partition = topic_partition
         self.first_offset = max(first_offset, header.base_offset)
         self.next_offset = next_offset
         self._data = data
@@ -127,8 +129,8 @@ class FetchedBatch(Generic[K, V]):
         """
         if records is None and self._records is not None:
             records = [each for each in self._records if first <= each.offset < end]
-        place = (self.topic, self.partition)
-        return FetchedBatch(place, self._data, self._header, first, end, records)
+        topic_partition = (self.topic, self.partition)
+        return FetchedBatch(topic_partition, self._data, self._header, first, end, records)
 
     def rest_from(self, offset: int) -> FetchedBatch[K, V]:
         """Return a batch without this batch's first records.

@@ -120,8 +120,10 @@ class GroupCoordinator(Coordinator):
         Raise BrokerError if an offset is rejected, and Timeout at the deadline.
         """
         wanted = {
-            TopicPartition(*place): OffsetAndEpoch(offset, epochs.get(place, -1))
-            for place, offset in offsets.items()
+            TopicPartition(*topic_partition): OffsetAndEpoch(
+                offset, epochs.get(topic_partition, -1)
+            )
+            for topic_partition, offset in offsets.items()
         }
 
         async def attempt() -> None:
@@ -130,7 +132,11 @@ class GroupCoordinator(Coordinator):
         await self._cluster.retry(attempt, deadline)
 
     async def committed(
-        self, places: list[TopicPartition] | None, deadline: float, *, require_stable: bool = True
+        self,
+        partitions: list[TopicPartition] | None,
+        deadline: float,
+        *,
+        require_stable: bool = True,
     ) -> dict[TopicPartition, int]:
         """Fetch the committed offsets of the given partitions, or of all if None, with retries.
 
@@ -138,7 +144,9 @@ class GroupCoordinator(Coordinator):
         """
 
         async def attempt() -> dict[TopicPartition, int]:
-            offsets, failures = await self.fetch_offsets(places, deadline, stable=require_stable)
+            offsets, failures = await self.fetch_offsets(
+                partitions, deadline, stable=require_stable
+            )
             raise_worst(failures.values())
             return offsets
 
@@ -181,20 +189,20 @@ class GroupCoordinator(Coordinator):
         for topic in answer.topics:
             for each in topic.partitions:
                 if each.error_code:
-                    place = TopicPartition(
+                    topic_partition = TopicPartition(
                         topic.name or names[topic.topic_id], each.partition_index
                     )
-                    failures[place] = self._failure(each.error_code, place)
+                    failures[topic_partition] = self._failure(each.error_code, topic_partition)
         return failures
 
     async def fetch_offsets(
-        self, places: list[TopicPartition] | None, deadline: float, *, stable: bool = True
+        self, partitions: list[TopicPartition] | None, deadline: float, *, stable: bool = True
     ) -> tuple[dict[TopicPartition, int], Failures]:
         """Send one OffsetFetch request and return the offsets and the errors by partition.
 
         With `stable`, a partition whose offset is pending in an open transaction has an error.
         """
-        request = partial(_offset_fetch, self.group_id, places, stable)
+        request = partial(_offset_fetch, self.group_id, partitions, stable)
         answer = await self.ask(request, OffsetFetchResponse, deadline, _NAMES_AT_MOST)
         group = answer.groups[0] if answer.groups else answer
         self.check(group.error_code)
@@ -202,34 +210,36 @@ class GroupCoordinator(Coordinator):
         failures: Failures = {}
         for topic in group.topics:
             for each in topic.partitions:
-                place = TopicPartition(topic.name, each.partition_index)
+                topic_partition = TopicPartition(topic.name, each.partition_index)
                 if each.error_code:
-                    failures[place] = self._failure(each.error_code, place)
+                    failures[topic_partition] = self._failure(each.error_code, topic_partition)
                 elif each.committed_offset >= 0:
-                    offsets[place] = each.committed_offset
-                    self._cluster.note_leader_epoch(*place, each.committed_leader_epoch)
+                    offsets[topic_partition] = each.committed_offset
+                    self._cluster.note_leader_epoch(*topic_partition, each.committed_leader_epoch)
         return offsets, failures
 
-    def _failure(self, code: int, place: TopicPartition) -> BrokerError:
+    def _failure(self, code: int, topic_partition: TopicPartition) -> BrokerError:
         self.forget_if_moved(code)
-        return BrokerError(code, f"group {self.group_id}, {describe([place])}")
+        return BrokerError(code, f"group {self.group_id}, {describe([topic_partition])}")
 
 
 def _offset_fetch(
-    group_id: str, places: list[TopicPartition] | None, stable: bool, version: int
+    group_id: str, partitions: list[TopicPartition] | None, stable: bool, version: int
 ) -> OffsetFetchRequest:
     """Build an OffsetFetch request for the given API version.
 
     Version 7 added stable offsets (KIP-447), and version 8 added a list of groups (KIP-709).
     """
-    asked = by_topic(places or ()).items()
+    asked = by_topic(partitions or ()).items()
     if version < 8:
         plain = [OffsetFetchRequestTopic(name=name, partition_indexes=each) for name, each in asked]
         return OffsetFetchRequest(
             group_id=group_id,
-            topics=None if places is None else plain,
+            topics=None if partitions is None else plain,
             require_stable=stable and version == 7,
         )
     topics = [OffsetFetchRequestTopics(name=name, partition_indexes=each) for name, each in asked]
-    group = OffsetFetchRequestGroup(group_id=group_id, topics=None if places is None else topics)
+    group = OffsetFetchRequestGroup(
+        group_id=group_id, topics=None if partitions is None else topics
+    )
     return OffsetFetchRequest(groups=[group], require_stable=stable)

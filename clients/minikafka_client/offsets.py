@@ -66,8 +66,8 @@ async def try_list_offsets(
     found: dict[TopicPartition, FoundOffset] = {}
     failures: dict[TopicPartition, ClientError] = {}
     by_leader: dict[int, dict[TopicPartition, int]] = {}
-    for place, stamp in asked.items():
-        by_leader.setdefault(cluster.leader(*place), {})[place] = stamp
+    for topic_partition, stamp in asked.items():
+        by_leader.setdefault(cluster.leader(*topic_partition), {})[topic_partition] = stamp
 
     async def ask(share: Mapping[TopicPartition, int]) -> None:
         try:
@@ -76,7 +76,10 @@ async def try_list_offsets(
             failures.update(dict.fromkeys(share, error))
 
     await asyncio.gather(*map(ask, by_leader.values()))
-    return {place: found.get(place) or failures[place] for place in asked}
+    return {
+        topic_partition: found.get(topic_partition) or failures[topic_partition]
+        for topic_partition in asked
+    }
 
 
 async def _ask_until_found(
@@ -86,14 +89,18 @@ async def _ask_until_found(
     deadline: float,
     isolation_level: int,
 ) -> None:
-    stale = {place.topic for place in asked} - cluster.topics.keys()
+    stale = {topic_partition.topic for topic_partition in asked} - cluster.topics.keys()
 
     async def attempt() -> None:
         if stale:
             await cluster.refresh(stale, cluster.remaining(deadline))
-        missing = {place: stamp for place, stamp in asked.items() if place not in found}
+        missing = {
+            topic_partition: stamp
+            for topic_partition, stamp in asked.items()
+            if topic_partition not in found
+        }
         # Refresh these topics before the next attempt, if there is one.
-        stale.update(place.topic for place in missing)
+        stale.update(topic_partition.topic for topic_partition in missing)
         await ask_leaders(cluster, missing, found, deadline, isolation_level)
 
     await cluster.retry(attempt, deadline)
@@ -137,11 +144,13 @@ async def ask_leaders(
             continue
         for answered in answer.topics:
             for each in answered.partitions:
-                place = TopicPartition(answered.name, each.partition_index)
+                topic_partition = TopicPartition(answered.name, each.partition_index)
                 if each.error_code:
-                    failures.append(BrokerError(each.error_code, describe([place])))
+                    failures.append(BrokerError(each.error_code, describe([topic_partition])))
                 else:
-                    found[place] = FoundOffset(each.offset, each.timestamp, each.leader_epoch)
+                    found[topic_partition] = FoundOffset(
+                        each.offset, each.timestamp, each.leader_epoch
+                    )
     raise_worst(failures)
 
 

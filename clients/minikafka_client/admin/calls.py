@@ -63,16 +63,16 @@ class AdminCalls:
         node_id = self._cluster.controller_id
         return node_id if node_id in self._cluster.nodes else None
 
-    async def _leader(self, place: TopicPartition, deadline: float) -> int:
-        topic, number = place
-        partition = (await self._cluster.topic(topic, deadline)).partitions.get(number)
-        if partition is None:
+    async def _leader(self, topic_partition: TopicPartition, deadline: float) -> int:
+        topic, number = topic_partition
+        info = (await self._cluster.topic(topic, deadline)).partitions.get(number)
+        if info is None:
             raise BrokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"{topic}-{number}")
-        if partition.leader < 0:
+        if info.leader < 0:
             raise BrokerError(ErrorCode.LEADER_NOT_AVAILABLE, f"{topic}-{number}")
-        return partition.leader
+        return info.leader
 
-    async def _coordinated(
+    async def _ask_coordinator(
         self,
         group_id: str,
         request: Message,

@@ -28,6 +28,7 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.group.consumer_protocol import read_assignment
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.offsets import EARLIEST, LATEST, list_offsets
+from minikafka_client.options.renamed import accepts_old_keyword
 
 _CONSUMER: Final = "consumer"
 _STABLE: Final = "Stable"
@@ -168,7 +169,7 @@ class GroupAdmin(AdminCalls):
     async def _describe_classic_group(
         self, group_id: str, timeout_ms: float | None
     ) -> GroupDescription:
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             DescribeGroupsRequest(groups=[group_id]),
             DescribeGroupsResponse,
@@ -194,7 +195,7 @@ class GroupAdmin(AdminCalls):
     ) -> GroupDescription | None:
         """Describe a KIP-848 group. Return None if the group or the protocol does not exist."""
         try:
-            answer = await self._coordinated(
+            answer = await self._ask_coordinator(
                 group_id,
                 ConsumerGroupDescribeRequest(group_ids=[group_id]),
                 ConsumerGroupDescribeResponse,
@@ -227,7 +228,7 @@ class GroupAdmin(AdminCalls):
                 `GROUP_ID_NOT_FOUND`.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        await self._coordinated(
+        await self._ask_coordinator(
             group_id,
             DeleteGroupsRequest(groups_names=[group_id]),
             DeleteGroupsResponse,
@@ -235,10 +236,11 @@ class GroupAdmin(AdminCalls):
             timeout_ms,
         )
 
+    @accepts_old_keyword("places", "partitions")
     async def list_group_offsets(
         self,
         group_id: str,
-        places: Iterable[tuple[str, int]] | None = None,
+        partitions: Iterable[tuple[str, int]] | None = None,
         *,
         require_stable: bool = True,
         timeout_ms: float | None = None,
@@ -260,7 +262,11 @@ class GroupAdmin(AdminCalls):
             Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
-        wanted = None if places is None else [TopicPartition(*place) for place in places]
+        wanted = (
+            None
+            if partitions is None
+            else [TopicPartition(*topic_partition) for topic_partition in partitions]
+        )
         coordinator = GroupCoordinator(self._cluster, group_id)
         return await coordinator.committed(wanted, deadline, require_stable=require_stable)
 
@@ -287,20 +293,30 @@ class GroupAdmin(AdminCalls):
         cluster = self._cluster
         group = await self.describe_group(group_id, timeout_ms=timeout_ms)
         committed = await self.list_group_offsets(group_id, timeout_ms=self._broker_ms(deadline))
-        known = {*committed, *(place for member in group.members for place in member.assignment)}
-        await cluster.refresh({place.topic for place in known}, self._remaining(deadline))
-        places = [
-            place
-            for place in sorted(known)
-            if (info := cluster.topics.get(place.topic)) is not None
+        known = {
+            *committed,
+            *(topic_partition for member in group.members for topic_partition in member.assignment),
+        }
+        await cluster.refresh(
+            {topic_partition.topic for topic_partition in known}, self._remaining(deadline)
+        )
+        partitions = [
+            topic_partition
+            for topic_partition in sorted(known)
+            if (info := cluster.topics.get(topic_partition.topic)) is not None
             and info.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         ]
-        starts = await list_offsets(cluster, dict.fromkeys(places, EARLIEST), deadline)
-        ends = await list_offsets(cluster, dict.fromkeys(places, LATEST), deadline)
+        starts = await list_offsets(cluster, dict.fromkeys(partitions, EARLIEST), deadline)
+        ends = await list_offsets(cluster, dict.fromkeys(partitions, LATEST), deadline)
         lags = {}
-        for place in places:
-            position, end = max(committed.get(place, 0), starts[place].offset), ends[place].offset
-            lags[place] = PartitionLag(committed.get(place), end, max(0, end - position))
+        for topic_partition in partitions:
+            position, end = (
+                max(committed.get(topic_partition, 0), starts[topic_partition].offset),
+                ends[topic_partition].offset,
+            )
+            lags[topic_partition] = PartitionLag(
+                committed.get(topic_partition), end, max(0, end - position)
+            )
         return lags
 
     async def alter_group_offsets(
@@ -327,10 +343,11 @@ class GroupAdmin(AdminCalls):
         coordinator = GroupCoordinator(self._cluster, group_id)
         await coordinator.commit(offsets, {}, deadline)
 
+    @accepts_old_keyword("places", "partitions")
     async def delete_group_offsets(
         self,
         group_id: str,
-        places: Iterable[tuple[str, int]],
+        partitions: Iterable[tuple[str, int]],
         *,
         timeout_ms: float | None = None,
     ) -> None:
@@ -348,7 +365,7 @@ class GroupAdmin(AdminCalls):
             Timeout: The call did not finish within `timeout_ms`.
         """
         topics: dict[str, list[OffsetDeleteRequestPartition]] = {}
-        for topic, partition in places:
+        for topic, partition in partitions:
             wanted = OffsetDeleteRequestPartition(partition_index=partition)
             topics.setdefault(topic, []).append(wanted)
         request = OffsetDeleteRequest(
@@ -358,7 +375,9 @@ class GroupAdmin(AdminCalls):
                 for name, each in topics.items()
             ],
         )
-        await self._coordinated(group_id, request, OffsetDeleteResponse, _first_error, timeout_ms)
+        await self._ask_coordinator(
+            group_id, request, OffsetDeleteResponse, _first_error, timeout_ms
+        )
 
 
 def _listings(answer: ListGroupsResponse) -> list[GroupListing]:

@@ -16,6 +16,7 @@ from minikafka_client.aborted_transactions import AbortedTransactions
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.errors import BrokerError, ClientError, CorruptData, Timeout
 from minikafka_client.fetched import TopicPartition
+from minikafka_client.options.renamed import accepts_old_keyword
 
 _BY_NAME: Final = 12
 """The last version of Fetch that identifies topics by name instead of by id."""
@@ -43,9 +44,10 @@ class StoredBatch(NamedTuple):
 class LogAdmin(AdminCalls):
     """The log inspection method of `Admin`."""
 
+    @accepts_old_keyword("place", "topic_partition")
     async def read_batches(
         self,
-        place: tuple[str, int],
+        topic_partition: tuple[str, int],
         offset: int,
         *,
         max_bytes: int = 1 << 20,
@@ -70,7 +72,7 @@ class LogAdmin(AdminCalls):
             CorruptData: A batch is damaged.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        deadline, (topic, number) = self._deadline(timeout_ms), place
+        deadline, (topic, number) = self._deadline(timeout_ms), topic_partition
         wanted = FetchPartition(
             partition=number, fetch_offset=offset, partition_max_bytes=max_bytes
         )

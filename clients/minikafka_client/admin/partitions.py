@@ -31,6 +31,7 @@ from minikafka_client.admin.types import (
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import FoundOffset, list_offsets, try_list_offsets
+from minikafka_client.options.renamed import accepts_old_keyword
 
 _PREFERRED, _UNCLEAN = 0, 1
 _NO_ELECTION: Final = (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED)
@@ -60,26 +61,35 @@ class PartitionAdmin(AdminCalls):
         """
         deadline = self._deadline(timeout_ms)
         found: dict[TopicPartition, int] = {}
-        for place, offset in before.items():
-            found[place] = await self._delete_before(TopicPartition(*place), offset, deadline)
+        for topic_partition, offset in before.items():
+            found[topic_partition] = await self._delete_before(
+                TopicPartition(*topic_partition), offset, deadline
+            )
         return found
 
-    async def _delete_before(self, place: TopicPartition, offset: int, deadline: float) -> int:
+    async def _delete_before(
+        self, topic_partition: TopicPartition, offset: int, deadline: float
+    ) -> int:
         topic = DeleteRecordsTopic(
-            name=place.topic,
-            partitions=[DeleteRecordsPartition(partition_index=place.partition, offset=offset)],
+            name=topic_partition.topic,
+            partitions=[
+                DeleteRecordsPartition(partition_index=topic_partition.partition, offset=offset)
+            ],
         )
         request = DeleteRecordsRequest(topics=[topic], timeout_ms=self._broker_ms(deadline))
 
         def read(answer: DeleteRecordsResponse) -> int:
             ((result,),) = [each.partitions for each in answer.topics]
-            check(result.error_code, f"{place.topic}-{place.partition}")
+            check(result.error_code, f"{topic_partition.topic}-{topic_partition.partition}")
             return result.low_watermark
 
-        return await self._ask(request, DeleteRecordsResponse, read, deadline, leader_of=place)
+        return await self._ask(
+            request, DeleteRecordsResponse, read, deadline, leader_of=topic_partition
+        )
 
+    @accepts_old_keyword("asked", "timestamps")
     async def list_offsets(
-        self, asked: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
+        self, timestamps: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, FoundOffset]:
         """Look up an offset in each of the given partitions.
 
@@ -98,13 +108,16 @@ class PartitionAdmin(AdminCalls):
             Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
-        places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
-        await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
-        return await list_offsets(self._cluster, places, deadline)
+        queries = {
+            TopicPartition(*topic_partition): stamp for topic_partition, stamp in timestamps.items()
+        }
+        await self._cluster.refresh({each.topic for each in queries}, self._remaining(deadline))
+        return await list_offsets(self._cluster, queries, deadline)
 
+    @accepts_old_keyword("asked", "timestamps")
     async def try_list_offsets(
         self,
-        asked: Mapping[TopicPartition, int],
+        timestamps: Mapping[TopicPartition, int],
         *,
         read_committed: bool = False,
         timeout_ms: float | None = None,
@@ -126,13 +139,16 @@ class PartitionAdmin(AdminCalls):
             Timeout: The topics' metadata could not be fetched within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
-        places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
-        await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
-        return await try_list_offsets(self._cluster, places, deadline, int(read_committed))
+        queries = {
+            TopicPartition(*topic_partition): stamp for topic_partition, stamp in timestamps.items()
+        }
+        await self._cluster.refresh({each.topic for each in queries}, self._remaining(deadline))
+        return await try_list_offsets(self._cluster, queries, deadline, int(read_committed))
 
+    @accepts_old_keyword("places", "partitions")
     async def elect_leaders(
         self,
-        places: Iterable[tuple[str, int]] | None = None,
+        partitions: Iterable[tuple[str, int]] | None = None,
         *,
         unclean: bool = False,
         timeout_ms: float | None = None,
@@ -156,7 +172,7 @@ class PartitionAdmin(AdminCalls):
         """
         deadline = self._deadline(timeout_ms)
         topics: dict[str, list[int]] = {}
-        for topic, partition in places or ():
+        for topic, partition in partitions or ():
             topics.setdefault(topic, []).append(partition)
         asked = [
             elect_leaders.TopicPartitions(topic=topic, partitions=each)
@@ -164,7 +180,7 @@ class PartitionAdmin(AdminCalls):
         ]
         request = elect_leaders.ElectLeadersRequest(
             election_type=_UNCLEAN if unclean else _PREFERRED,
-            topic_partitions=None if places is None else asked,
+            topic_partitions=None if partitions is None else asked,
             timeout_ms=self._broker_ms(deadline),
         )
 
@@ -263,8 +279,9 @@ class PartitionAdmin(AdminCalls):
 
         return await self._ask(request, response, read, deadline)
 
+    @accepts_old_keyword("place", "topic_partition")
     async def describe_producers(
-        self, place: tuple[str, int], *, timeout_ms: float | None = None
+        self, topic_partition: tuple[str, int], *, timeout_ms: float | None = None
     ) -> list[ProducerDescription]:
         """Describe the idempotent and transactional producers that a partition's leader tracks.
 
@@ -280,7 +297,7 @@ class PartitionAdmin(AdminCalls):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        topic, partition = place
+        topic, partition = topic_partition
         asked = describe_producers.TopicRequest(name=topic, partition_indexes=[partition])
 
         def read(answer: describe_producers.DescribeProducersResponse) -> list[ProducerDescription]:
@@ -293,7 +310,7 @@ class PartitionAdmin(AdminCalls):
             describe_producers.DescribeProducersResponse,
             read,
             self._deadline(timeout_ms),
-            leader_of=TopicPartition(*place),
+            leader_of=TopicPartition(*topic_partition),
         )
 
 

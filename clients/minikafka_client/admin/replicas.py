@@ -16,6 +16,7 @@ from minikafka_client.admin.types import TopicDescription
 from minikafka_client.cluster.metadata import Metadata
 from minikafka_client.fetched import TopicPartition, by_topic
 from minikafka_client.offsets import EARLIEST, LATEST
+from minikafka_client.options.renamed import accepts_old_keyword
 
 
 class LogMark(Enum):
@@ -71,10 +72,11 @@ class ReplicaAdmin(AdminCalls):
         deadline = self._deadline(timeout_ms)
         return await self._ask(request, MetadataResponse, read, deadline, node=node_id)
 
+    @accepts_old_keyword("places", "partitions")
     async def list_replica_offsets(
         self,
         node_id: int,
-        places: Iterable[tuple[str, int]],
+        partitions: Iterable[tuple[str, int]],
         mark: LogMark = LogMark.LOG_END,
         *,
         timeout_ms: float | None = None,
@@ -102,7 +104,7 @@ class ReplicaAdmin(AdminCalls):
             isolation_level=isolation_level,
             topics=[
                 ListOffsetsTopic(name=name, partitions=[wanted(partition_index=n) for n in numbers])
-                for name, numbers in by_topic(places).items()
+                for name, numbers in by_topic(partitions).items()
             ],
         )
 

@@ -27,6 +27,7 @@ from minikafka.protocol.messages.share_group_describe import (
 )
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.fetched import TopicPartition, by_topic
+from minikafka_client.options.renamed import accepts_old_keyword
 
 
 class ShareMemberDescription(NamedTuple):
@@ -107,7 +108,7 @@ class ShareGroupAdmin(AdminCalls):
                 does not exist or is not a share group.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             ShareGroupDescribeRequest(group_ids=[group_id]),
             ShareGroupDescribeResponse,
@@ -124,10 +125,11 @@ class ShareGroupAdmin(AdminCalls):
             [_member(each) for each in group.members],
         )
 
+    @accepts_old_keyword("places", "partitions")
     async def list_share_group_offsets(
         self,
         group_id: str,
-        places: Iterable[tuple[str, int]] | None = None,
+        partitions: Iterable[tuple[str, int]] | None = None,
         *,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, ShareOffset]:
@@ -148,13 +150,13 @@ class ShareGroupAdmin(AdminCalls):
             Timeout: The call did not finish within `timeout_ms`.
         """
         topics = [
-            DescribeShareGroupOffsetsRequestTopic(topic_name=name, partitions=partitions)
-            for name, partitions in by_topic(places or ()).items()
+            DescribeShareGroupOffsetsRequestTopic(topic_name=name, partitions=numbers)
+            for name, numbers in by_topic(partitions or ()).items()
         ]
         group = DescribeShareGroupOffsetsRequestGroup(
-            group_id=group_id, topics=None if places is None else topics
+            group_id=group_id, topics=None if partitions is None else topics
         )
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             DescribeShareGroupOffsetsRequest(groups=[group]),
             DescribeShareGroupOffsetsResponse,
@@ -204,7 +206,7 @@ class ShareGroupAdmin(AdminCalls):
             )
             for name, partitions in by_topic(offsets).items()
         ]
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             AlterShareGroupOffsetsRequest(group_id=group_id, topics=topics),
             AlterShareGroupOffsetsResponse,
@@ -233,7 +235,7 @@ class ShareGroupAdmin(AdminCalls):
         """
         names = [topics] if isinstance(topics, str) else topics
         wanted = [DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in names]
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             DeleteShareGroupOffsetsRequest(group_id=group_id, topics=wanted),
             DeleteShareGroupOffsetsResponse,

@@ -115,7 +115,7 @@ class StreamsGroupAdmin(AdminCalls):
                 4.1.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        answer = await self._coordinated(
+        answer = await self._ask_coordinator(
             group_id,
             described.StreamsGroupDescribeRequest(group_ids=[group_id]),
             described.StreamsGroupDescribeResponse,

@@ -86,7 +86,9 @@ class TopicAdmin(AdminCalls):
             raise ConfigError(f"create_topic takes one NewTopic(name, partitions), not {topic!r}")
         deadline = self._deadline(timeout_ms)
         if -1 in (topic.partitions, topic.replication_factor) and not topic.assignments:
-            topic = await self._cluster.retry(partial(self._completed, topic, deadline), deadline)
+            topic = await self._cluster.retry(
+                partial(self._with_broker_defaults, topic, deadline), deadline
+            )
         assignments = [
             CreatableReplicaAssignment(partition_index=number, broker_ids=list(replicas))
             for number, replicas in (topic.assignments or {}).items()
@@ -116,14 +118,14 @@ class TopicAdmin(AdminCalls):
         except BrokerError as error:
             if not (if_not_exists and error.code == ErrorCode.TOPIC_ALREADY_EXISTS):
                 raise
-            return _as_created(await self._until_led(topic.name, deadline))
+            return _as_created(await self._wait_for_leaders(topic.name, deadline))
         if validate_only:
             return created
-        info = await self._until_led(topic.name, deadline)
+        info = await self._wait_for_leaders(topic.name, deadline)
         # Brokers before Kafka 2.8 return no topic id, so the result is built from the metadata.
         return _as_created(info) if created.topic_id == ZERO_UUID else created
 
-    async def _completed(self, topic: NewTopic, deadline: float) -> NewTopic:
+    async def _with_broker_defaults(self, topic: NewTopic, deadline: float) -> NewTopic:
         """Replace -1 in `topic` with the broker's defaults if the broker predates KIP-464."""
         cluster = self._cluster
         channel = await cluster.channel(None, self._remaining(deadline))
@@ -294,9 +296,9 @@ class TopicAdmin(AdminCalls):
             check(result.error_code, name, result.error_message)
 
         await self._ask(request, CreatePartitionsResponse, read, deadline)
-        await self._until_led(name, deadline, count)
+        await self._wait_for_leaders(name, deadline, count)
 
-    async def _until_led(self, name: str, deadline: float, count: int = 1) -> TopicInfo:
+    async def _wait_for_leaders(self, name: str, deadline: float, count: int = 1) -> TopicInfo:
         """Wait until a topic has at least `count` partitions whose leaders answer requests."""
 
         async def attempt() -> TopicInfo:
@@ -306,8 +308,8 @@ class TopicAdmin(AdminCalls):
             return info
 
         info = await self._cluster.retry(attempt, deadline)
-        places = {TopicPartition(name, number): EARLIEST for number in info.partitions}
-        await list_offsets(self._cluster, places, deadline)
+        partitions = {TopicPartition(name, number): EARLIEST for number in info.partitions}
+        await list_offsets(self._cluster, partitions, deadline)
         return info
 
 

@@ -13,6 +13,7 @@ from minikafka.protocol.messages.write_txn_markers import (
 from minikafka_client.admin.calls import AdminCalls, check
 from minikafka_client.coordinator import Coordinator, CoordinatorType
 from minikafka_client.fetched import TopicPartition
+from minikafka_client.options.renamed import accepts_old_keyword
 
 
 class TransactionListing(NamedTuple):
@@ -160,9 +161,10 @@ class TransactionAdmin(AdminCalls):
             [TopicPartition(topic.topic, p) for topic in found.topics for p in topic.partitions],
         )
 
+    @accepts_old_keyword("place", "topic_partition")
     async def abort_transaction(
         self,
-        place: tuple[str, int],
+        topic_partition: tuple[str, int],
         *,
         producer_id: int,
         producer_epoch: int,
@@ -187,7 +189,7 @@ class TransactionAdmin(AdminCalls):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        topic, partition = place
+        topic, partition = topic_partition
         marker = WritableTxnMarker(
             producer_id=producer_id,
             producer_epoch=producer_epoch,
@@ -207,5 +209,5 @@ class TransactionAdmin(AdminCalls):
             WriteTxnMarkersResponse,
             read,
             self._deadline(timeout_ms),
-            leader_of=TopicPartition(*place),
+            leader_of=TopicPartition(*topic_partition),
         )

@@ -1,8 +1,13 @@
-"""The SDK's channel, which adds metrics, stall detection, throttling and an idle timeout."""
+"""The SDK's channel, which adds metrics, stall detection, throttling and an idle timeout.
+
+TCP keepalive and the idle timeout guard against gateways that silently drop idle connections.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import socket
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
@@ -11,8 +16,6 @@ from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Buffer, Message
-from minikafka_client.cluster.idleness import IdleTimer, keep_alive
-from minikafka_client.cluster.throttle import Throttle
 from minikafka_client.observability.metrics import Metrics
 
 R = TypeVar("R", bound=Message)
@@ -34,6 +37,88 @@ class Traffic:
         self.incoming_bytes = metrics.counter("incoming-byte-total")
         self.throttle_time_ms = metrics.counter("throttle-time-total")
         self.latency = metrics.latency("request-latency")
+
+
+_KEEPALIVE: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
+"""The seconds before the first probe (`TCP_KEEPALIVE` on macOS), the seconds between probes, and
+the number of probes. Operating systems wait two hours by default, but load balancers drop an idle
+connection after about four minutes.
+"""
+_TIMER_SLACK_S: Final = 0.002
+
+
+def _enable_keepalive(transport: asyncio.BaseTransport) -> None:
+    """Enable TCP keepalive probes on the transport's socket."""
+    # A connection that was just reset may have no socket, or a socket that rejects options.
+    if transport.is_closing() or not (sock := transport.get_extra_info("socket")):
+        return
+    with contextlib.suppress(OSError):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in _KEEPALIVE.items():
+            if hasattr(socket, name):
+                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+class IdleTimer:
+    """Detects that a connection is idle.
+
+    The owner sets `used_at` to the loop time on every use, which is cheaper than resetting a timer.
+    """
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.used_at = self._loop.time()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def watch(self, max_idle_s: float, on_idle: Callable[[], object]) -> None:
+        """Call `on_idle` each time `max_idle_s` passes without any use, until `stop` is called."""
+        now = self._loop.time()
+        is_idle = now + _TIMER_SLACK_S >= self.used_at + max_idle_s and self._timer is not None
+        due = (now if is_idle else self.used_at) + max(max_idle_s, _TIMER_SLACK_S)
+        self._timer = self._loop.call_at(due, self.watch, max_idle_s, on_idle)
+        if is_idle:
+            on_idle()
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+
+class Throttle:
+    """The throttling of one connection. `until` is the loop time at which it ends, or 0 if
+    inactive.
+    """
+
+    def __init__(self) -> None:
+        self.until = 0.0
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._ended = asyncio.Event()
+
+    def extend(self, throttle_time_ms: int) -> float:
+        """Throttle for at least `throttle_time_ms` from now, and return the added seconds."""
+        now = self._loop.time()
+        added_s = now + throttle_time_ms / 1000 - max(now, self.until)
+        if added_s <= 0:
+            return 0
+        if self._timer is not None:
+            self._timer.cancel()
+        self.until = now + throttle_time_ms / 1000
+        self._ended.clear()
+        self._timer = self._loop.call_at(self.until, self.end)
+        return added_s
+
+    def end(self) -> None:
+        """Stop throttling and wake the waiting callers."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self.until = 0.0
+        self._ended.set()
+
+    async def wait(self) -> None:
+        """Wait until the connection is no longer throttled."""
+        while self.until:
+            await self._ended.wait()
 
 
 class ClientChannel(SaslChannel):
@@ -58,7 +143,7 @@ class ClientChannel(SaslChannel):
         """Whether all requests in flight are lookups that any other broker could answer."""
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
 
-    def guard_idleness(self, max_idle_s: float, *, keepalive: bool) -> None:
+    def configure_idle_handling(self, max_idle_s: float, *, keepalive: bool) -> None:
         """Enable TCP keepalive if requested, and close the channel after `max_idle_s` without
         traffic.
 
@@ -73,7 +158,7 @@ class ClientChannel(SaslChannel):
                 self.close("idle for connections_max_idle_ms")
 
         if keepalive:
-            keep_alive(self._transport)
+            _enable_keepalive(self._transport)
         if max_idle_s > 0 and self.closed is None:
             self._idle.watch(max_idle_s, close_if_unused)
 

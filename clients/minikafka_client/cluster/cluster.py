@@ -91,12 +91,12 @@ class Cluster:
         deadline: float,
         *,
         at_most: int | None = None,
-        patience_s: float | None = None,
+        response_timeout_s: float | None = None,
     ) -> R:
         """Send one request to broker `node_id`, or to any broker if None, and return the response.
 
         The request is not retried. The connection is closed if no response arrives within
-        `patience_s`, which defaults to the request timeout.
+        `response_timeout_s`, which defaults to the request timeout.
 
         Raises:
             NotConnected: The connection failed.
@@ -112,7 +112,7 @@ class Cluster:
             message = request if isinstance(request, Message) else request(version)
             async with asyncio.timeout(remaining):
                 await channel.throttle.wait()
-                within_s = min(patience_s or self.config.request_timeout_s, remaining)
+                within_s = min(response_timeout_s or self.config.request_timeout_s, remaining)
                 return await channel.call_version(message, response, version, within_s)
         except (TimeoutError, RequestTimedOut) as error:
             host, port = channel.address

@@ -179,8 +179,8 @@ class Connections:
             if not pending:
                 failures = [error for each in attempts if (error := each.exception()) is not None]
                 raise max(failures, key=lambda error: isinstance(error, AuthenticationError))
-            patience_s = _HEAD_START_S if untried else None
-            await asyncio.wait(pending, timeout=patience_s, return_when=asyncio.FIRST_COMPLETED)
+            head_start_s = _HEAD_START_S if untried else None
+            await asyncio.wait(pending, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
         return winner.result()
 
     async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:

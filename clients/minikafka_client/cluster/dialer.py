@@ -64,7 +64,7 @@ class Dialer:
         self._reachability.reached(address)
         self._created.value += 1
         max_idle_s = (self._config.connections_max_idle_ms or 0) / 1000
-        channel.guard_idleness(max_idle_s, keepalive=self._config.socket_keepalive_enable)
+        channel.configure_idle_handling(max_idle_s, keepalive=self._config.socket_keepalive_enable)
         return channel
 
     async def _connect(self, address: Address) -> ClientChannel:

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from typing import Any, TypeVar
 
@@ -30,6 +30,24 @@ class Lifetime:
             coroutine.close()
             raise Closed("the client is closed")
         return self.scope.spawn(coroutine, name)
+
+
+def spawn_essential(
+    scope: Scope, on_cancelled: Callable[[str], None], work: Coroutine[Any, Any, None], name: str
+) -> asyncio.Task[None]:
+    """Start a task that the client cannot work without.
+
+    If the task is cancelled, `on_cancelled` is called with its name. The client can then fail
+    instead of hanging when the application cancels all tasks.
+    """
+
+    def on_done(task: asyncio.Task[None]) -> None:
+        if task.cancelled():
+            on_cancelled(name)
+
+    task = scope.spawn(work, name)
+    task.add_done_callback(on_done)
+    return task
 
 
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:

@@ -157,8 +157,8 @@ class Metadata:
         if all_topics:
             changes += [self._remove(name, now) for name in list(self.topics) if name not in listed]
         early, self._early_epochs = self._early_epochs, {}
-        for place, epoch in early.items():
-            self.note_leader_epoch(*place, epoch)
+        for topic_partition, epoch in early.items():
+            self.note_leader_epoch(*topic_partition, epoch)
         return [change for change in changes if change is not None]
 
     def deny_epochs(self, answered: Iterable[int], asked_at: float) -> list[tuple[str, int]]:
@@ -167,15 +167,17 @@ class Metadata:
         Nothing is dropped unless `answered` includes every broker. The returned partitions take
         their leader from the next response.
         """
-        witnesses = set(answered)
-        if not witnesses >= self.nodes.keys():
+        responders = set(answered)
+        if not responders >= self.nodes.keys():
             return []
         denied = []
         for (topic, number), since in list(self.disputed_since.items()):
             partitions = self.topics[topic].partitions
             known = partitions[number]
-            patience = PROPAGATION_S if witnesses.issuperset(known.replicas) else _ABSENT_REPLICA_S
-            if asked_at - since >= patience:
+            min_age_s = (
+                PROPAGATION_S if responders.issuperset(known.replicas) else _ABSENT_REPLICA_S
+            )
+            if asked_at - since >= min_age_s:
                 del self.disputed_since[topic, number]
                 self._denied_epochs[topic, number] = known.leader_epoch
                 partitions[number] = known._replace(leader=-1, leader_epoch=-1)

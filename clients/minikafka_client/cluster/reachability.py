@@ -8,7 +8,7 @@ from typing import Final
 
 logger = logging.getLogger("minikafka_client")
 
-TOLD_AFTER_S: Final = 1.0
+_WARN_AFTER_S: Final = 1.0
 """The delay before an unreachable address is logged. A restarting broker is often back by then."""
 _FORGOTTEN_AFTER_S: Final = 60.0
 """An address that has not been tried for this long is no longer mentioned in error messages."""
@@ -39,7 +39,7 @@ class Reachability:
         """Record the start of a connection attempt. `label` identifies the address in messages."""
         self._forget_old()
         if address not in self._outages:
-            timer = self._loop.call_later(TOLD_AFTER_S, self._warn, address)
+            timer = self._loop.call_later(_WARN_AFTER_S, self._warn, address)
             self._outages[address] = _Outage(label, timer)
         self._outages[address].tried_at = self._loop.time()
 

@@ -204,20 +204,22 @@ class MetadataUpdater:
             topics = frozenset(topic for topic, _ in metadata.disputed_since)
             brokers = list(metadata.nodes)
             answers = [
-                await self._hear(each, topics) for each in brokers if metadata.disputed_since
+                await self._try_fetch_from(each, topics)
+                for each in brokers
+                if metadata.disputed_since
             ]
             denied = metadata.deny_epochs(brokers, asked_at) if all(answers) else []
-            for place in denied:
+            for topic_partition in denied:
                 logger.warning(
                     "%s-%d: no broker knows the leader epoch that this client saw earlier; if "
                     "the topic was "
                     "recreated, check the offsets that were committed for it",
-                    *place,
+                    *topic_partition,
                 )
             if denied:
-                await self._hear(None, topics)
+                await self._try_fetch_from(None, topics)
 
-    async def _hear(self, node_id: int | None, topics: Topics) -> bool:
+    async def _try_fetch_from(self, node_id: int | None, topics: Topics) -> bool:
         """Fetch metadata from one broker and return whether that succeeded."""
         try:
             deadline = self._loop.time() + self._config.request_timeout_s

@@ -16,7 +16,7 @@ from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.leases import Task
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
-from minikafka_client.consumer.subscription_state import SubscriptionState, topic_partition
+from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
 from minikafka_client.errors import BrokerError, ClientError, ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.group_coordinator import GroupCoordinator, OffsetAndEpoch
@@ -69,7 +69,7 @@ class OffsetCommitter:
         self._is_member = settings.is_member
         self._starts_at_end = settings.start == LATEST
         self._interval_ms = settings.auto_commit_ms
-        self._turn = asyncio.Lock()
+        self._commit_lock = asyncio.Lock()
         self._once_owned: set[TopicPartition] = set()
         self._revoked_input: set[TopicPartition] = set()
         self._unassigned: PendingOffsets = {}
@@ -83,11 +83,11 @@ class OffsetCommitter:
         """Validate the application's offsets. Raise ConfigError for an invalid one."""
         pending = {}
         for key, offset in offsets.items():
-            place = topic_partition(key)
+            topic_partition = as_topic_partition(key)
             if not isinstance(offset, int) or abs(offset) >= 1 << 63:
                 raise ConfigError(f"the offset to commit for {key} is {offset!r}, not an int64")
-            state = self._subscriptions.assigned.get(place)
-            pending[place] = PendingOffset.of(offset, state, explicit=True)
+            state = self._subscriptions.assigned.get(topic_partition)
+            pending[topic_partition] = PendingOffset.of(offset, state, explicit=True)
         return pending
 
     def finished(self, committer: Task | None) -> PendingOffsets:
@@ -97,17 +97,20 @@ class OffsetCommitter:
         """
         leases = self._subscriptions.leases
         own = leases.of(committer)
-        if own is not None and self._subscriptions.assigned.get(own.state.place) is not own.state:
+        if (
+            own is not None
+            and self._subscriptions.assigned.get(own.state.topic_partition) is not own.state
+        ):
             leases.finish(own)
             logger.warning(
                 "%s-%d at offset %d is not committed and will be delivered again: the partition "
                 "was revoked while the record was being processed (see drain_timeout_ms)",
-                *own.state.place,
+                *own.state.topic_partition,
                 own.offset,
             )
         return {
-            place: PendingOffset.of(offset, state)
-            for place, state in self._subscriptions.assigned.items()
+            topic_partition: PendingOffset.of(offset, state)
+            for topic_partition, state in self._subscriptions.assigned.items()
             if (offset := leases.finished_offset(state, committer)) >= 0
         }
 
@@ -123,15 +126,15 @@ class OffsetCommitter:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
                 is_new = state.was_read and offset != stored
             if is_new and offset > state.commit_floor:
-                pending[state.place] = PendingOffset.of(offset, state)
+                pending[state.topic_partition] = PendingOffset.of(offset, state)
         return pending
 
     def release(self, state: PartitionState) -> None:
         """Record what later commits need to know about a partition that is being unassigned."""
         if self._is_member:
-            self._once_owned.add(state.place)
+            self._once_owned.add(state.topic_partition)
             if state.has_unsent_input:
-                self._revoked_input.add(state.place)
+                self._revoked_input.add(state.topic_partition)
         elif self._interval_ms is not None:
             # `assign` is synchronous, so the next auto commit stores this offset.
             self._unassigned |= self._progress([state])
@@ -146,10 +149,10 @@ class OffsetCommitter:
         # The interruption makes the next record set `has_unsent_input` again.
         self._subscriptions.leases.interrupt()
         offsets = {}
-        for place, state in self._subscriptions.assigned.items():
+        for topic_partition, state in self._subscriptions.assigned.items():
             state.has_unsent_input = False
             if state.was_read and (offset := state.position) >= 0:
-                offsets[place] = OffsetAndEpoch(offset, state.epoch_before(offset))
+                offsets[topic_partition] = OffsetAndEpoch(offset, state.epoch_before(offset))
         return offsets
 
     def _stop_auto_commit(self) -> None:
@@ -209,11 +212,11 @@ class OffsetCommitter:
         began = self._cluster.deadline(0)
         try:
             async with self._until(deadline, "an earlier commit"):
-                await self._turn.acquire()
+                await self._commit_lock.acquire()
             try:
                 await self._commit_with_retries(dict(pending), deadline)
             finally:
-                self._turn.release()
+                self._commit_lock.release()
         except ClientError:
             self._failures.value += 1
             raise
@@ -241,14 +244,14 @@ class OffsetCommitter:
             failures = await self._attempt(pending, deadline)
             has_moved_on = not coordinator.is_in_generation(generation)
             may_join = has_moved_on or (self._is_member and generation < 0)
-            for place, error in failures.items():
+            for topic_partition, error in failures.items():
                 if _code(error) in _TOPIC_IS_GONE:
-                    unknown_topic_attempts[place] += 1
-                    if unknown_topic_attempts[place] >= _UNKNOWN_TOPIC_ATTEMPTS:
-                        refusals += self._drop_deleted(pending.pop(place), error)
+                    unknown_topic_attempts[topic_partition] += 1
+                    if unknown_topic_attempts[topic_partition] >= _UNKNOWN_TOPIC_ATTEMPTS:
+                        refusals += self._drop_deleted(pending.pop(topic_partition), error)
                 elif not _can_retry(error, may_join):
                     refusals.append(error)
-                    del pending[place]
+                    del pending[topic_partition]
             if not pending:
                 break
             await self._cluster.pause(backoff, deadline, failures.get(next(iter(pending))))
@@ -260,17 +263,19 @@ class OffsetCommitter:
         """Send one request, remove the stored offsets from `pending`, and return the errors."""
         if not pending:
             return {}
-        offsets = {place: _to_send(each) for place, each in pending.items()}
-        topic_ids = {place.topic: each.topic_id for place, each in pending.items()}
+        offsets = {topic_partition: _to_send(each) for topic_partition, each in pending.items()}
+        topic_ids = {
+            topic_partition.topic: each.topic_id for topic_partition, each in pending.items()
+        }
         try:
             failures = await self.coordinator.commit_offsets(offsets, topic_ids, deadline)
         except ClientError as error:
             return dict.fromkeys(pending, error)
-        for place, (offset, _) in offsets.items():
-            if place in failures:
+        for topic_partition, (offset, _) in offsets.items():
+            if topic_partition in failures:
                 continue
-            sent = pending.pop(place)
-            state = self._subscriptions.assigned.get(place)
+            sent = pending.pop(topic_partition)
+            state = self._subscriptions.assigned.get(topic_partition)
             if state is not None:
                 state.committed = offset
                 if state is not sent.state or state.version == sent.version:
@@ -287,12 +292,17 @@ class OffsetCommitter:
         """
         revoked = self._once_owned.intersection(pending) - self._subscriptions.assigned.keys()
         refused = []
-        for place in revoked:
-            dropped, topic = pending.pop(place), self._cluster.topics.get(place.topic)
+        for topic_partition in revoked:
+            dropped, topic = (
+                pending.pop(topic_partition),
+                self._cluster.topics.get(topic_partition.topic),
+            )
             is_stored = dropped.state is not None and dropped.state.committed == dropped.offset
-            is_deleted = place in deleted or topic is None or topic.error_code in _TOPIC_IS_GONE
+            is_deleted = (
+                topic_partition in deleted or topic is None or topic.error_code in _TOPIC_IS_GONE
+            )
             if not is_stored and (dropped.is_explicit or not is_deleted):
-                refused.append(place)
+                refused.append(topic_partition)
         return [self._not_owned(refused, "the new owner gets the records again")] if refused else []
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
@@ -303,11 +313,11 @@ class OffsetCommitter:
         logger.warning("offset %d is not committed: %s", dropped.offset, error)
         return []
 
-    def _not_owned(self, places: Iterable[TopicPartition], consequence: str) -> BrokerError:
+    def _not_owned(self, partitions: Iterable[TopicPartition], consequence: str) -> BrokerError:
         return BrokerError(
             ErrorCode.ILLEGAL_GENERATION,
             f"group {self.coordinator.group_id}",
-            f"a rebalance has revoked {describe(places)} from this member: {consequence}",
+            f"a rebalance has revoked {describe(partitions)} from this member: {consequence}",
         )
 
 

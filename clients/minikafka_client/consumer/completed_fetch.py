@@ -42,10 +42,12 @@ def buffer_records(
                 continue
             state.fetch_offset, state.fetched_epoch = end, header.partition_leader_epoch
             if not hidden and header.record_count:  # Compaction can leave empty batches.
-                batch: FetchedBatch = FetchedBatch(state.place, raw, header, first, end)
+                batch: FetchedBatch = FetchedBatch(state.topic_partition, raw, header, first, end)
                 state.batches.append(batch)
                 state.buffered_bytes += len(raw)
                 count += len(batch)
     except CorruptRecordError as error:
-        state.error = CorruptData(f"{state.place.topic}-{state.place.partition}: {error}")
+        state.error = CorruptData(
+            f"{state.topic_partition.topic}-{state.topic_partition.partition}: {error}"
+        )
     return count

@@ -28,7 +28,7 @@ from minikafka_client.consumer.settings import (
     topic_pattern,
 )
 from minikafka_client.consumer.stalls import Stall
-from minikafka_client.consumer.subscription_state import topic_partition
+from minikafka_client.consumer.subscription_state import as_topic_partition
 from minikafka_client.errors import Closed, DeserializationError
 from minikafka_client.fetched import ConsumerRecord, FetchedBatch, TopicPartition
 from minikafka_client.group.settings import GroupProtocol, group_settings
@@ -36,6 +36,7 @@ from minikafka_client.group_coordinator import GroupMetadata, OffsetAndEpoch
 from minikafka_client.observability.metrics import Metrics
 from minikafka_client.offsets import EARLIEST, LATEST, FoundOffset, list_offsets
 from minikafka_client.options import accepts_aliases
+from minikafka_client.options.renamed import accepts_old_keyword
 from minikafka_client.serialization.records import DeserializerLike, K, RecordDeserializer, V
 
 
@@ -294,7 +295,8 @@ class Consumer(Generic[K, V]):
         """The partitions that are currently assigned to this consumer."""
         return [] if self._runtime is None else list(self._runtime.subscriptions.assigned)
 
-    def assign(self, places: Iterable[tuple[str, int]] | Mapping[TopicPartition, int]) -> None:
+    @accepts_old_keyword("places", "partitions")
+    def assign(self, partitions: Iterable[tuple[str, int]] | Mapping[TopicPartition, int]) -> None:
         """Replace the assignment with exactly these partitions.
 
         Partitions that were already assigned keep their position unless an offset is given. New
@@ -310,10 +312,18 @@ class Consumer(Generic[K, V]):
                 pattern, so that the group assigns its partitions.
             Closed: The consumer is closed or has not been started.
         """
-        offsets = places if isinstance(places, Mapping) else {}
-        self._open.assign({place: offsets.get(place) for place in map(topic_partition, places)})
+        offsets = partitions if isinstance(partitions, Mapping) else {}
+        self._open.assign(
+            {
+                topic_partition: offsets.get(topic_partition)
+                for topic_partition in map(as_topic_partition, partitions)
+            }
+        )
 
-    async def position(self, place: tuple[str, int], timeout_ms: float | None = None) -> int:
+    @accepts_old_keyword("place", "topic_partition")
+    async def position(
+        self, topic_partition: tuple[str, int], timeout_ms: float | None = None
+    ) -> int:
         """Return the offset of the next record that the consumer will return from a partition.
 
         Args:
@@ -326,11 +336,12 @@ class Consumer(Generic[K, V]):
             BrokerError: A broker rejected the lookup of the start offset.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        state = self._open.subscriptions.get(place)
+        state = self._open.subscriptions.get(topic_partition)
         await self._open.positions.resolve([state], self._deadline(timeout_ms))
         return state.position
 
-    def seek(self, place: tuple[str, int], offset: int) -> None:
+    @accepts_old_keyword("place", "topic_partition")
+    def seek(self, topic_partition: tuple[str, int], offset: int) -> None:
         """Set the offset of the next record to return from a partition.
 
         Buffered records of the partition are discarded. In a group, partitions are assigned some
@@ -345,9 +356,9 @@ class Consumer(Generic[K, V]):
         """
         at_least("offset", offset, 0)
         subscriptions = self._open.subscriptions
-        subscriptions.seek(subscriptions.get(place), int(offset))
+        subscriptions.seek(subscriptions.get(topic_partition), int(offset))
 
-    def seek_to_start(self, *places: tuple[str, int]) -> None:
+    def seek_to_start(self, *partitions: tuple[str, int]) -> None:
         """Move the position of partitions to the start of the log.
 
         Args:
@@ -357,9 +368,9 @@ class Consumer(Generic[K, V]):
             ConfigError: A given partition is not assigned to this consumer.
         """
         subscriptions = self._open.subscriptions
-        subscriptions.reset(subscriptions.select(places), EARLIEST)
+        subscriptions.reset(subscriptions.select(partitions), EARLIEST)
 
-    def seek_to_end(self, *places: tuple[str, int]) -> None:
+    def seek_to_end(self, *partitions: tuple[str, int]) -> None:
         """Move the position of partitions to the end of the log.
 
         The end is looked up in the background. Await `position` to be sure that it has been fixed.
@@ -371,7 +382,7 @@ class Consumer(Generic[K, V]):
             ConfigError: A given partition is not assigned to this consumer.
         """
         subscriptions = self._open.subscriptions
-        subscriptions.reset(subscriptions.select(places), LATEST)
+        subscriptions.reset(subscriptions.select(partitions), LATEST)
 
     def seek_to_committed(self) -> None:
         """Rewind the partitions that have been read to the group's committed offsets.
@@ -383,7 +394,7 @@ class Consumer(Generic[K, V]):
         """
         self._open.committer.seek_to_committed()
 
-    def pause(self, *places: tuple[str, int]) -> None:
+    def pause(self, *partitions: tuple[str, int]) -> None:
         """Stop returning records of partitions until they are resumed or revoked.
 
         Args:
@@ -393,9 +404,9 @@ class Consumer(Generic[K, V]):
             ConfigError: A given partition is not assigned to this consumer.
         """
         subscriptions = self._open.subscriptions
-        subscriptions.set_paused(subscriptions.select(places), True)
+        subscriptions.set_paused(subscriptions.select(partitions), True)
 
-    def resume(self, *places: tuple[str, int]) -> None:
+    def resume(self, *partitions: tuple[str, int]) -> None:
         """Resume returning records of paused partitions.
 
         Args:
@@ -405,7 +416,7 @@ class Consumer(Generic[K, V]):
             ConfigError: A given partition is not assigned to this consumer.
         """
         subscriptions = self._open.subscriptions
-        subscriptions.set_paused(subscriptions.select(places), False)
+        subscriptions.set_paused(subscriptions.select(partitions), False)
 
     # --- the group
 
@@ -444,8 +455,9 @@ class Consumer(Generic[K, V]):
             pending = committer.finished(asyncio.current_task() if in_task else None)
         return committer.commit(pending, self._deadline(timeout_ms))
 
+    @accepts_old_keyword("places", "partitions")
     async def committed(
-        self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
+        self, partitions: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
         """Fetch the group's committed offsets.
 
@@ -462,7 +474,7 @@ class Consumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        wanted = [topic_partition(place) for place in places]
+        wanted = [as_topic_partition(topic_partition) for topic_partition in partitions]
         return await self._open.committer.coordinator.committed(wanted, self._deadline(timeout_ms))
 
     def group_metadata(self) -> GroupMetadata:
@@ -507,12 +519,16 @@ class Consumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        asked = {topic_partition(place): time_ms for place, time_ms in times_ms.items()}
+        asked = {
+            as_topic_partition(topic_partition): time_ms
+            for topic_partition, time_ms in times_ms.items()
+        }
         deadline, isolation_level = self._deadline(timeout_ms), self._settings.fetch.isolation_level
         return await list_offsets(self._open.cluster, asked, deadline, isolation_level)
 
+    @accepts_old_keyword("places", "partitions")
     async def beginning_offsets(
-        self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
+        self, partitions: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
         """Look up the log start offset of partitions.
 
@@ -528,10 +544,11 @@ class Consumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        return await self._offsets_at(places, EARLIEST, timeout_ms)
+        return await self._offsets_at(partitions, EARLIEST, timeout_ms)
 
+    @accepts_old_keyword("places", "partitions")
     async def end_offsets(
-        self, places: Iterable[tuple[str, int]], timeout_ms: float | None = None
+        self, partitions: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
         """Look up the offset after the last record that this consumer may read in partitions.
 
@@ -547,7 +564,7 @@ class Consumer(Generic[K, V]):
             BrokerError: The broker rejected the request.
             Timeout: The call did not finish within `timeout_ms`.
         """
-        return await self._offsets_at(places, LATEST, timeout_ms)
+        return await self._offsets_at(partitions, LATEST, timeout_ms)
 
     async def partitions(self, topic: str, timeout_ms: float | None = None) -> list[int]:
         """Fetch the partition numbers of a topic, waiting for the topic to exist.
@@ -573,7 +590,8 @@ class Consumer(Generic[K, V]):
         """The error that has permanently stopped the consumer, or None. Every read raises it."""
         return None if self._runtime is None else self._runtime.errors.fatal
 
-    def lag(self, place: tuple[str, int] | None = None) -> int | None:
+    @accepts_old_keyword("place", "topic_partition")
+    def lag(self, topic_partition: tuple[str, int] | None = None) -> int | None:
         """Return the number of offsets between the position and the end of the log.
 
         The end is taken from the latest Fetch response, so this method sends no request.
@@ -588,7 +606,9 @@ class Consumer(Generic[K, V]):
         Raises:
             ConfigError: A given partition is not assigned to this consumer.
         """
-        states = self._open.subscriptions.select([] if place is None else [place])
+        states = self._open.subscriptions.select(
+            [] if topic_partition is None else [topic_partition]
+        )
         lags = [lag for state in states if (lag := state.lag) is not None]
         return sum(lags) if lags else None
 
@@ -616,8 +636,8 @@ class Consumer(Generic[K, V]):
         return self._open.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
 
     async def _offsets_at(
-        self, places: Iterable[tuple[str, int]], edge: int, timeout_ms: float | None
+        self, partitions: Iterable[tuple[str, int]], edge: int, timeout_ms: float | None
     ) -> dict[TopicPartition, int]:
-        asked = dict.fromkeys(map(topic_partition, places), edge)
+        asked = dict.fromkeys(map(as_topic_partition, partitions), edge)
         found = await self.offsets_for_times(asked, timeout_ms)
-        return {place: each.offset for place, each in found.items()}
+        return {topic_partition: each.offset for topic_partition, each in found.items()}

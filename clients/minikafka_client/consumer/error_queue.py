@@ -31,7 +31,7 @@ class ErrorQueue:
         key = repr(error)
         if key in self._pending:
             return
-        logger.warning("%s failed: %s", what, error, exc_info=_unless_expected(error))
+        logger.warning("%s failed: %s", what, error, exc_info=_traceback_to_log(error))
         if len(self._pending) < _PENDING_AT_MOST:
             self._pending[key] = error
             self._wake_readers()
@@ -39,7 +39,10 @@ class ErrorQueue:
     def fail(self, what: str, error: BaseException) -> None:
         """Log a fatal error of the operation `what` and stop the consumer."""
         logger.error(
-            "%s failed, the consumer has stopped: %s", what, error, exc_info=_unless_expected(error)
+            "%s failed, the consumer has stopped: %s",
+            what,
+            error,
+            exc_info=_traceback_to_log(error),
         )
         self._stop(error)
 
@@ -64,6 +67,6 @@ class ErrorQueue:
         return None if self.fatal is None else self.fatal.with_traceback(self._fatal_traceback)
 
 
-def _unless_expected(error: BaseException) -> BaseException | None:
+def _traceback_to_log(error: BaseException) -> BaseException | None:
     """Return the error if its traceback should be logged, or None for a ClientError."""
     return None if isinstance(error, ClientError) else error

@@ -41,11 +41,11 @@ _BY_TOPIC_ID: Final = 13
 deleted topic of the same name (KIP-516).
 """
 _DIVERGENCE_SINCE: Final = 12
-_LOOK_EVERY_S: Final = 1.0
+_RECHECK_INTERVAL_S: Final = 1.0
 """How often the fetcher rechecks the leaders. A hanging leader is replaced without any response."""
 
 
-class _Asked(NamedTuple):
+class _RequestedPartition(NamedTuple):
     """The version and fetch offset that a partition had when its Fetch request was sent."""
 
     state: PartitionState
@@ -92,14 +92,14 @@ class Fetcher:
     def _fetchable(self, now: float) -> tuple[dict[int, list[PartitionState]], float]:
         """Return the partitions to fetch, by broker id, and the time at which to check again."""
         by_node: dict[int, list[PartitionState]] = {}
-        wake_at = now + _LOOK_EVERY_S
+        wake_at = now + _RECHECK_INTERVAL_S
         for state in self._subscriptions.assigned.values():
             if state.paused or state.held or state.error or state.fetch_offset < 0:
                 continue
             if state.retry_at <= now:
-                leader = self._cluster.leader(*state.place)
+                leader = self._cluster.leader(*state.topic_partition)
                 if leader >= 0:
-                    nearest = self._nearest.of(state.place)
+                    nearest = self._nearest.of(state.topic_partition)
                     node_id = nearest if nearest in self._cluster.nodes else leader
                     by_node.setdefault(node_id, []).append(state)
                     continue
@@ -129,19 +129,21 @@ class Fetcher:
             # The broker fills `max_bytes` in request order (KIP-74), so the least recently served
             # go first.
             wanted.sort(key=lambda state: state.served_by_fetch)
-            asked = [_Asked(state, state.version, state.fetch_offset) for state in wanted]
+            asked = [
+                _RequestedPartition(state, state.version, state.fetch_offset) for state in wanted
+            ]
             request = self._request(node_id, wanted, wait_ms)
             self._in_flight.add(node_id)
             for state in wanted:
-                state.answer_due = now + wait_ms / 1000
+                state.response_due = now + wait_ms / 1000
             scope.spawn(self._fetch(node_id, request, asked), f"fetch from broker {node_id}")
-        return now + _LOOK_EVERY_S
+        return now + _RECHECK_INTERVAL_S
 
     def _request(self, node_id: int, states: list[PartitionState], wait_ms: int) -> FetchRequest:
         cluster, settings = self._cluster, self._settings
         topics: dict[str, FetchTopic] = {}
         for state in states:
-            name, index = state.place
+            name, index = state.topic_partition
             if name not in topics:
                 topics[name] = FetchTopic(topic=name, topic_id=state.topic_id or ZERO_UUID)
             epoch = cluster.leader_epoch(name, index)
@@ -165,7 +167,9 @@ class Fetcher:
             rack_id=settings.rack,
         )
 
-    async def _fetch(self, node_id: int, request: FetchRequest, asked: list[_Asked]) -> None:
+    async def _fetch(
+        self, node_id: int, request: FetchRequest, asked: list[_RequestedPartition]
+    ) -> None:
         cluster = self._cluster
         names = {topic.topic_id: topic.topic for topic in request.topics}
         timeout_s = cluster.config.request_timeout_s + request.max_wait_ms / 1000
@@ -177,7 +181,7 @@ class Fetcher:
                 FetchResponse,
                 cluster.deadline(timeout_s),
                 at_most=_BY_NAME if ZERO_UUID in names else _BY_TOPIC_ID,
-                patience_s=timeout_s,
+                response_timeout_s=timeout_s,
             )
             if response.error_code:
                 raise BrokerError(response.error_code, f"Fetch from broker {node_id}")
@@ -192,7 +196,7 @@ class Fetcher:
             self._answered_at[node_id] = self._now()
             self._subscriptions.fetch_due.set()
         current: dict[tuple[str, int], PartitionState] = {
-            each.state.place: each.state for each in asked if each.is_current
+            each.state.topic_partition: each.state for each in asked if each.is_current
         }
         for topic in response.responses:
             name = topic.topic or names.get(topic.topic_id, "")
@@ -203,8 +207,8 @@ class Fetcher:
     def _receive(self, state: PartitionState, data: PartitionData) -> None:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             # A follower may only be lagging, so the leader is tried before the position is reset.
-            if not self._nearest.forget(state.place):
-                self._leave_log(state, UNKNOWN, "is out of range")
+            if not self._nearest.forget(state.topic_partition):
+                self._handle_offset_not_in_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
             code = error_code(data.error_code)
             self._back_off(state, code.name)
@@ -212,9 +216,11 @@ class Fetcher:
                 state.error = BrokerError(code, _where(state))
         elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
             offset = min(data.diverging_epoch.end_offset, state.fetch_offset)
-            self._leave_log(state, offset, "was truncated by an unclean leader election")
+            self._handle_offset_not_in_log(
+                state, offset, "was truncated by an unclean leader election"
+            )
         elif data.preferred_read_replica in self._cluster.nodes:
-            self._nearest.advise(state.place, data.preferred_read_replica)
+            self._nearest.advise(state.topic_partition, data.preferred_read_replica)
         elif data.preferred_read_replica != NOBODY:
             self._back_off(state, "its preferred replica is unknown")
         else:
@@ -223,7 +229,7 @@ class Fetcher:
             self._subscriptions.enqueue(state)
 
     def _buffer(self, state: PartitionState, data: PartitionData) -> None:
-        state.retry_delay_s, state.fetch_failure, state.answer_due = 0.0, None, inf
+        state.retry_delay_s, state.fetch_failure, state.response_due = 0.0, None, inf
         bytes_before = state.buffered_bytes
         self._records.value += buffer_records(
             state,
@@ -234,10 +240,10 @@ class Fetcher:
         if data.records:
             state.served_by_fetch = self._fetches.value
             self._bytes.value += state.buffered_bytes - bytes_before
-            self._cluster.note_leader_epoch(*state.place, state.fetched_epoch)
+            self._cluster.note_leader_epoch(*state.topic_partition, state.fetched_epoch)
             self._subscriptions.enqueue(state)
 
-    def _leave_log(self, state: PartitionState, offset: int, reason: str) -> None:
+    def _handle_offset_not_in_log(self, state: PartitionState, offset: int, reason: str) -> None:
         """Handle a fetch offset that is not in the log.
 
         Continue at `offset`, or according to the reset policy if `offset` is UNKNOWN. Without a
@@ -263,7 +269,7 @@ class Fetcher:
         delay_s = max(2 * state.retry_delay_s, config.retry_backoff_ms / 1000)
         state.retry_delay_s = min(delay_s, config.retry_backoff_max_ms / 1000)
         state.retry_at, state.fetch_failure = self._now() + state.retry_delay_s, failure
-        self._nearest.forget(state.place)
+        self._nearest.forget(state.topic_partition)
         self._cluster.refresh_soon()
 
 
@@ -276,4 +282,6 @@ def _in_version(request: FetchRequest, version: int) -> FetchRequest:
 
 
 def _where(state: PartitionState) -> str:
-    return f"{state.place.topic}-{state.place.partition} at {state.fetch_offset}"
+    return (
+        f"{state.topic_partition.topic}-{state.topic_partition.partition} at {state.fetch_offset}"
+    )

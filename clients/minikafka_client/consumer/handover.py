@@ -64,53 +64,59 @@ class PartitionHandover:
         self._assign_latency = cluster.metrics.latency("partition-assigned-latency")
         self._revoke_latency = cluster.metrics.latency("partition-revoked-latency")
 
-    async def assigned(self, places: list[TopicPartition]) -> None:
+    async def assigned(self, partitions: list[TopicPartition]) -> None:
         """Add partitions, run `on_assigned`, and then start delivering their records.
 
         The hook is retried after a retriable ClientError. Any other exception is raised.
         """
         began, backoff = self._cluster.deadline(0), self._cluster.backoff()
         self._rebalances.value += 1
-        self._log(logging.INFO, "assigned", places)
-        states = self._topics.assign(places)
+        self._log(logging.INFO, "assigned", partitions)
+        states = self._topics.assign(partitions)
         self._subscriptions.set_held(states, True)
         hook, deadline = self._settings.on_assigned, began + self._timeout_s
-        while error := await self.hooks.run("on_assigned", hook, places, self._left_s(deadline)):
+        while error := await self.hooks.run(
+            "on_assigned", hook, partitions, self._left_s(deadline)
+        ):
             # The hook may have failed only because the member was fenced while it ran.
-            is_fenced = self._states(places) != states
+            is_fenced = self._states(partitions) != states
             if not is_fenced and not (isinstance(error, ClientError) and error.retriable):
                 raise error
             self._errors.report("on_assigned", error)
             if is_fenced:
                 return
             await asyncio.sleep(backoff.next_delay_s())
-        self._announced.update(places)
+        self._announced.update(partitions)
         self._subscriptions.set_held(states, False)
         self._assign_latency.record(self._cluster.deadline(0) - began)
 
-    async def revoked(self, places: list[TopicPartition]) -> None:
+    async def revoked(self, partitions: list[TopicPartition]) -> None:
         """Wait for unfinished records and give up the partitions, within the rebalance timeout."""
-        began, states = self._cluster.deadline(0), self._states(places)
+        began, states = self._cluster.deadline(0), self._states(partitions)
         self.is_giving_up = True
         self._subscriptions.set_held(states, True)
         wanted_ms = self._settings.drain_timeout_ms
         drain_s = _DEFAULT_DRAIN_S if wanted_ms is None else wanted_ms / 1000
         await self._subscriptions.leases.drain(states, min(drain_s, DRAIN_SHARE * self._timeout_s))
-        await self.give_up(places, began + self._timeout_s)
+        await self.give_up(partitions, began + self._timeout_s)
         self.is_giving_up = False
         self._revoke_latency.record(self._cluster.deadline(0) - began)
 
-    async def give_up(self, places: list[TopicPartition], deadline: float) -> BaseException | None:
+    async def give_up(
+        self, partitions: list[TopicPartition], deadline: float
+    ) -> BaseException | None:
         """Call `on_revoked`, commit, and remove the partitions. Return the hook's exception, if
         any.
         """
-        owned = [state.place for state in self._states(places)]
+        owned = [state.topic_partition for state in self._states(partitions)]
         self._log(logging.INFO, "revoked", owned)
-        error = await self._announce_end("on_revoked", self._settings.on_revoked, owned, deadline)
+        error = await self._call_release_hook(
+            "on_revoked", self._settings.on_revoked, owned, deadline
+        )
         await self._committer.auto_commit(
             self._cluster.deadline(STEP_SHARE * self._left_s(deadline))
         )
-        self._remove(self._states(places))
+        self._remove(self._states(partitions))
         return error
 
     def fenced(self) -> None:
@@ -120,22 +126,28 @@ class PartitionHandover:
 
     async def lost(self, deadline: float | None = None) -> None:
         """Call `on_lost`, or else `on_revoked`, for the partitions that `fenced` has removed."""
-        places = sorted(self._announced - self._subscriptions.assigned.keys())
+        partitions = sorted(self._announced - self._subscriptions.assigned.keys())
         on_lost, on_revoked = self._settings.on_lost, self._settings.on_revoked
         name, hook = ("on_revoked", on_revoked) if on_lost is None else ("on_lost", on_lost)
         self.is_giving_up = True
-        await self._announce_end(
-            name, hook, places, deadline or self._cluster.deadline(self._timeout_s)
+        await self._call_release_hook(
+            name, hook, partitions, deadline or self._cluster.deadline(self._timeout_s)
         )
         self.is_giving_up = False
 
-    async def _announce_end(
-        self, name: str, hook: RebalanceHook | None, places: list[TopicPartition], deadline: float
+    async def _call_release_hook(
+        self,
+        name: str,
+        hook: RebalanceHook | None,
+        partitions: list[TopicPartition],
+        deadline: float,
     ) -> BaseException | None:
         """Call a hook for the partitions that `on_assigned` accepted, once each, and return its
         error.
         """
-        announced = [place for place in places if place in self._announced]
+        announced = [
+            topic_partition for topic_partition in partitions if topic_partition in self._announced
+        ]
         if not announced:
             return None
         self._announced.difference_update(announced)
@@ -150,20 +162,26 @@ class PartitionHandover:
                 logger.info(
                     "%s-%d at offset %d is unfinished and will be delivered to the partition's "
                     "next owner",
-                    *state.place,
+                    *state.topic_partition,
                     lease.offset,
                 )
             self._topics.note_revoked(state)
             self._committer.release(state)
             self._subscriptions.remove(state)
 
-    def _states(self, places: list[TopicPartition]) -> list[PartitionState]:
+    def _states(self, partitions: list[TopicPartition]) -> list[PartitionState]:
         assigned = self._subscriptions.assigned
-        return [assigned[place] for place in places if place in assigned]
+        return [
+            assigned[topic_partition]
+            for topic_partition in partitions
+            if topic_partition in assigned
+        ]
 
     def _left_s(self, deadline: float) -> float:
         return max(0.0, deadline - self._cluster.deadline(0))
 
-    def _log(self, level: int, what: str, places: Collection[TopicPartition]) -> None:
-        if places:
-            logger.log(level, "group %s: %s %s", self._settings.group_id, what, describe(places))
+    def _log(self, level: int, what: str, partitions: Collection[TopicPartition]) -> None:
+        if partitions:
+            logger.log(
+                level, "group %s: %s %s", self._settings.group_id, what, describe(partitions)
+            )

@@ -43,13 +43,17 @@ class HookRunner:
         return self._running is not None and _CALL.get() is self._running
 
     async def run(
-        self, name: str, hook: RebalanceHook | None, places: list[TopicPartition], timeout_s: float
+        self,
+        name: str,
+        hook: RebalanceHook | None,
+        partitions: list[TopicPartition],
+        timeout_s: float,
     ) -> BaseException | None:
         """Run the hook and return its exception, a HookTimeout, or None if it succeeded."""
         if hook is None:
             return None
         self._running = object()
-        task = self._scope.spawn(self._call(hook, list(places)), name)
+        task = self._scope.spawn(self._call(hook, list(partitions)), name)
         try:
             in_time, _ = await asyncio.wait([task], timeout=timeout_s)
         finally:
@@ -63,6 +67,6 @@ class HookRunner:
             )
         return ClientError(f"{name} was cancelled") if task.cancelled() else task.exception()
 
-    async def _call(self, hook: RebalanceHook, places: list[TopicPartition]) -> None:
+    async def _call(self, hook: RebalanceHook, partitions: list[TopicPartition]) -> None:
         _CALL.set(self._running)
-        await call_hook(hook, places)
+        await call_hook(hook, partitions)

@@ -174,7 +174,7 @@ class Leases:
                 logger.warning(
                     "%s-%d at offset %d has been held by task %s for %.0f s; "
                     "it is not committed until that task reads again or calls commit()",
-                    *lease.state.place,
+                    *lease.state.topic_partition,
                     lease.offset,
                     lease.task.get_name(),
                     now - lease.since,
@@ -192,7 +192,7 @@ class Leases:
                 "task %s failed with %s-%d at offset %d unfinished; the record will be delivered "
                 "again",
                 task.get_name(),
-                *lease.state.place,
+                *lease.state.topic_partition,
                 lease.offset,
                 exc_info=task.exception(),
             )

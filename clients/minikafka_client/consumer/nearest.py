@@ -23,18 +23,18 @@ class NearestReplicas:
         self._now_s = now_s
         self._advice: dict[TopicPartition, tuple[int, float]] = {}
 
-    def of(self, place: TopicPartition) -> int:
+    def of(self, topic_partition: TopicPartition) -> int:
         """Return the node id of the preferred replica, or NOBODY to read from the leader."""
-        node_id, until_s = self._advice.get(place, (NOBODY, 0.0))
+        node_id, until_s = self._advice.get(topic_partition, (NOBODY, 0.0))
         if node_id != NOBODY and until_s <= self._now_s():
-            del self._advice[place]
+            del self._advice[topic_partition]
             return NOBODY
         return node_id
 
-    def advise(self, place: TopicPartition, node_id: int) -> None:
+    def advise(self, topic_partition: TopicPartition, node_id: int) -> None:
         """Store the preferred replica that a leader has named."""
-        self._advice[place] = (node_id, self._now_s() + self._max_age_s)
+        self._advice[topic_partition] = (node_id, self._now_s() + self._max_age_s)
 
-    def forget(self, place: TopicPartition) -> bool:
+    def forget(self, topic_partition: TopicPartition) -> bool:
         """Go back to reading from the leader, and return whether a preferred replica was set."""
-        return self._advice.pop(place, None) is not None
+        return self._advice.pop(topic_partition, None) is not None

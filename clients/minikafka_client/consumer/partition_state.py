@@ -27,7 +27,7 @@ UNKNOWN: Final = -1
 class PartitionState:
     """The state of a partition from its assignment until its revocation."""
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     reset_to: int
     """The offset to look up while `fetch_offset` is unknown, either EARLIEST or LATEST."""
     awaits_committed: bool = False
@@ -50,7 +50,7 @@ class PartitionState:
     retry_delay_s: float = 0.0
     fetch_failure: str | None = None
     """The reason why the last fetch failed, or None if it succeeded."""
-    answer_due: float = inf
+    response_due: float = inf
     """The loop time by which the fetch in flight should be answered."""
 
     batches: deque[FetchedBatch] = field(default_factory=deque)

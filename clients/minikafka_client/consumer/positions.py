@@ -61,11 +61,11 @@ class PositionResolver:
         versions = {state: state.version for state in states}
         found: dict[TopicPartition, FoundOffset] = {}
         try:
-            if unseen := {state.place.topic for state in states} - cluster.topics.keys():
+            if unseen := {state.topic_partition.topic for state in states} - cluster.topics.keys():
                 await cluster.refresh(unseen, cluster.remaining(deadline))
             failures = await self._apply_committed(versions, deadline)
             asked = {
-                state.place: state.reset_to
+                state.topic_partition: state.reset_to
                 for state in _still_wanted(versions)
                 if not state.awaits_committed
             }
@@ -76,8 +76,8 @@ class PositionResolver:
             raise
         finally:
             for state in _still_wanted(versions):
-                if state.place in found:
-                    state.begin_at(found[state.place].offset)
+                if state.topic_partition in found:
+                    state.begin_at(found[state.topic_partition].offset)
             # Wake the fetcher only now, so that all partitions join the first fetch, which may be a
             # long poll.
             self._subscriptions.fetch_due.set()
@@ -89,15 +89,17 @@ class PositionResolver:
 
         A partition whose offset is pending in an open transaction does not delay the others.
         """
-        places = [state.place for state in _still_wanted(versions) if state.awaits_committed]
-        if self._coordinator is None or not places:
+        partitions = [
+            state.topic_partition for state in _still_wanted(versions) if state.awaits_committed
+        ]
+        if self._coordinator is None or not partitions:
             return {}
-        committed, failures = await self._coordinator.fetch_offsets(places, deadline)
+        committed, failures = await self._coordinator.fetch_offsets(partitions, deadline)
         for state in _still_wanted(versions):
-            if state.awaits_committed and state.place not in failures:
+            if state.awaits_committed and state.topic_partition not in failures:
                 state.awaits_committed = False
-                state.committed = committed.get(state.place, UNKNOWN)
-                state.begin_at(committed.get(state.place, state.initial_offset))
+                state.committed = committed.get(state.topic_partition, UNKNOWN)
+                state.begin_at(committed.get(state.topic_partition, state.initial_offset))
         return failures
 
 

@@ -33,7 +33,7 @@ class Reader:
         errors: ErrorQueue,
         settings: ConsumerSettings,
         retry_backoff_s: float,
-        spawn: Callable[[Coroutine[Any, Any, None], str], None],
+        spawn: Callable[[Coroutine[Any, Any, None], str], object],
     ) -> None:
         self._spawn = spawn
         self._subscriptions = subscriptions
@@ -184,7 +184,7 @@ class Reader:
         """
         records = state.records
         try:
-            await deserializer.prepare(state.place.topic, records)
+            await deserializer.prepare(state.topic_partition.topic, records)
         except ClientError as error:
             if records:  # If `records` is empty, a seek has discarded them.
                 state.refetch_from(state.position)

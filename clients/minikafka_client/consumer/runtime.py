@@ -10,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Collection, Coroutine, Mapping
+from collections.abc import Collection, Mapping
 from contextvars import copy_context
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
@@ -40,7 +42,7 @@ _REVIEWS_PER_REFRESH: Final = 5
 """Metadata is refreshed this often, because fetches reveal neither new partitions nor the
 replacement of a hanging leader.
 """
-_ENDS_WITHIN_S: Final = 2.0
+_END_OFFSETS_TIMEOUT_S: Final = 2.0
 """How long `start` waits for end offsets. An offline partition must not prevent the start."""
 
 
@@ -52,6 +54,7 @@ class ConsumerRuntime:
         self.subscriptions = subscriptions = SubscriptionState()
         self.errors = errors = ErrorQueue(subscriptions.changed)
         self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
+        self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
         self.reader = Reader(
             subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._spawn
         )
@@ -93,7 +96,9 @@ class ConsumerRuntime:
             self._topics.update()
             cluster.watch(self._watched_topics, lambda _: self._update_due.set())
             if settings.start == LATEST:
-                await self._fix_ends(min(deadline, cluster.deadline(_ENDS_WITHIN_S)))
+                await self._resolve_end_offsets(
+                    min(deadline, cluster.deadline(_END_OFFSETS_TIMEOUT_S))
+                )
             if self._closing is not None:
                 raise Closed("the consumer was closed while it started")
             self._spawn_tasks()
@@ -101,9 +106,9 @@ class ConsumerRuntime:
             await self._disconnect()
             raise
 
-    async def _fix_ends(self, deadline: float) -> None:
+    async def _resolve_end_offsets(self, deadline: float) -> None:
         if self._settings.is_member:
-            await self._topics.note_ends(deadline)
+            await self._topics.look_up_end_offsets(deadline)
             return
         try:
             await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
@@ -133,14 +138,9 @@ class ConsumerRuntime:
             )
             self._member.subscribe(self._topics.subscribed())
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        """Start an essential background task. If the application cancels it, the consumer fails."""
-
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and self._closing is None:
-                self.errors.cancelled(name)
-
-        self._scope.spawn(work, name).add_done_callback(ended)
+    def _task_cancelled(self, name: str) -> None:
+        if self._closing is None:
+            self.errors.cancelled(name)
 
     def _register_gauges(self) -> None:
         gauge, leases = self.cluster.metrics.gauge, self.subscriptions.leases
@@ -156,8 +156,8 @@ class ConsumerRuntime:
             raise ConfigError(
                 "the group assigns partitions: pass topics or call assign(), not both"
             )
-        for place, state in list(self.subscriptions.assigned.items()):
-            if place not in offsets:
+        for topic_partition, state in list(self.subscriptions.assigned.items()):
+            if topic_partition not in offsets:
                 if self._committer is not None:
                     self._committer.release(state)
                 self.subscriptions.remove(state)
@@ -180,15 +180,15 @@ class ConsumerRuntime:
     async def _review(self) -> None:
         """Check periodically for forbidden topics, missing partitions, stalls and old leases."""
         cluster, overdue_s = self.cluster, self._settings.group.rebalance_timeout_ms / 1000
-        for turn in itertools.count(1):
-            for refusal in self._topics.refusals():
+        for count in itertools.count(1):
+            for refusal in self._topics.permanent_errors():
                 self.errors.report("reading a topic", refusal)
             await asyncio.sleep(_REVIEW_EVERY_S)
             self._topics.log_missing_partitions()
             self.stall_watch.sample(self.subscriptions.assigned.values())
             if self._committer is not None:
                 self.subscriptions.leases.log_overdue(cluster.deadline(0), overdue_s)
-            if turn % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:
+            if count % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:
                 cluster.refresh_soon()
 
     # --- closing

@@ -49,8 +49,10 @@ class StallWatch:
             key = (state, state.position, is_failure)
             since[key] = began = self._since.get(key, now)
             if began < now:
-                reason = self._cluster.explain(reason, [state.place.topic])
-                stalls[state.place] = Stall(key[1], 1000 * (now - began), reason, is_failure)
+                reason = self._cluster.explain(reason, [state.topic_partition.topic])
+                stalls[state.topic_partition] = Stall(
+                    key[1], 1000 * (now - began), reason, is_failure
+                )
         self._since, self.stalls = since, stalls
 
 
@@ -66,7 +68,7 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
         return "the start offset cannot be looked up", True
     if state.fetch_failure is not None:
         return f"it cannot be fetched: {state.fetch_failure}", True
-    if state.lag or now > state.answer_due + _LATE_S:
+    if state.lag or now > state.response_due + _LATE_S:
         return "its broker sends no records", False
     if state.end_offset < state.high_watermark:
         return "a transaction is open", False

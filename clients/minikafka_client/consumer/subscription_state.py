@@ -30,32 +30,34 @@ class SubscriptionState:
         self.fetch_due.set()
         self.lookup_due.set()
 
-    def get(self, place: tuple[str, int]) -> PartitionState:
+    def get(self, topic_partition: tuple[str, int]) -> PartitionState:
         """Return the state of a partition. Raise ConfigError if the partition is not assigned."""
-        state = self.assigned.get(topic_partition(place))
+        state = self.assigned.get(as_topic_partition(topic_partition))
         if state is None:
             raise ConfigError(
-                f"{place[0]}-{place[1]} is not assigned to this consumer "
+                f"{topic_partition[0]}-{topic_partition[1]} is not assigned to this consumer "
                 "(in a group, partitions arrive later: see on_assigned)"
             )
         return state
 
-    def select(self, places: Iterable[tuple[str, int]]) -> list[PartitionState]:
+    def select(self, partitions: Iterable[tuple[str, int]]) -> list[PartitionState]:
         """Return the states of the given partitions, or of all assigned partitions if none is
         given.
 
         Raise ConfigError if a partition is not assigned.
         """
-        return [self.get(place) for place in places] or list(self.assigned.values())
+        return [self.get(topic_partition) for topic_partition in partitions] or list(
+            self.assigned.values()
+        )
 
     def add(self, state: PartitionState) -> None:
         """Start consuming a partition."""
-        self.assigned[state.place] = state
+        self.assigned[state.topic_partition] = state
         self.changed()
 
     def remove(self, state: PartitionState) -> None:
         """Stop consuming a partition, and invalidate its leases and its fetch in flight."""
-        del self.assigned[state.place]
+        del self.assigned[state.topic_partition]
         self._ready.pop(state, None)
         self.seek(state, state.position)
 
@@ -108,10 +110,12 @@ class SubscriptionState:
         self.enqueue(state)
 
 
-def topic_partition(place: object) -> TopicPartition:
+def as_topic_partition(topic_partition: object) -> TopicPartition:
     """Convert a `(topic, partition)` pair to a TopicPartition, or raise ConfigError."""
-    match place:
+    match topic_partition:
         case (str(topic), int(partition)) if partition >= 0:
             return TopicPartition(topic, partition)
         case _:
-            raise ConfigError(f"{place!r} is not a (topic, partition) such as ('orders', 0)")
+            raise ConfigError(
+                f"{topic_partition!r} is not a (topic, partition) such as ('orders', 0)"
+            )

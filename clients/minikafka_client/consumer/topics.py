@@ -52,7 +52,9 @@ class TopicTracker:
         After a manual assignment, return the topics of the assigned partitions instead.
         """
         if self._is_manual:
-            return sorted({place.topic for place in self._subscriptions.assigned})
+            return sorted(
+                {topic_partition.topic for topic_partition in self._subscriptions.assigned}
+            )
         names = set(self._settings.topics)
         if (pattern := self._settings.pattern) is not None:
             names.update(
@@ -64,7 +66,7 @@ class TopicTracker:
             )
         return sorted(names)
 
-    def refusals(self) -> list[BrokerError]:
+    def permanent_errors(self) -> list[BrokerError]:
         """Return the permanent errors of subscribed topics, such as a missing ACL."""
         infos = map(self._cluster.topics.get, self.subscribed())
         return [
@@ -76,9 +78,10 @@ class TopicTracker:
     def log_missing_partitions(self) -> None:
         """Log one warning for assigned partitions that do not exist in their topic."""
         missing = {
-            place
-            for place in self._subscriptions.assigned
-            if (info := self._existing(place.topic)) and place.partition not in info.partitions
+            topic_partition
+            for topic_partition in self._subscriptions.assigned
+            if (info := self._existing(topic_partition.topic))
+            and topic_partition.partition not in info.partitions
         }
         if new := missing - self._missing:
             logger.warning(
@@ -97,13 +100,13 @@ class TopicTracker:
         if settings.topics:
             await cluster.refresh(settings.topics, cluster.remaining(deadline))
         self._old_partitions = {each: self._topic_id(each.topic) for each in self._partitions()}
-        self._hidden_topics = {refusal.where for refusal in self.refusals()}
+        self._hidden_topics = {refusal.where for refusal in self.permanent_errors()}
         if not settings.is_member:
             for topic in settings.topics:
                 if self._existing(topic) is None:
                     await cluster.topic(topic, deadline)
 
-    async def note_ends(self, deadline: float) -> None:
+    async def look_up_end_offsets(self, deadline: float) -> None:
         """Look up the end offsets for a member's first assignment. A failure is only logged."""
         asked = dict.fromkeys(self._partitions(), LATEST)
         isolation_level = self._settings.fetch.isolation_level
@@ -116,16 +119,16 @@ class TopicTracker:
                 "they are assigned: %s",
                 error,
             )
-        self._latest = {place: each.offset for place, each in found.items()}
+        self._latest = {topic_partition: each.offset for topic_partition, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:
         """Remember a revoked partition's progress, in case it is reassigned without a commit."""
         if self._settings.start == LATEST:
-            self._latest[state.place] = self._subscriptions.leases.finished_offset(state)
+            self._latest[state.topic_partition] = self._subscriptions.leases.finished_offset(state)
 
-    def assign(self, places: Iterable[TopicPartition]) -> list[PartitionState]:
+    def assign(self, partitions: Iterable[TopicPartition]) -> list[PartitionState]:
         """Add partitions to the assignment."""
-        states = [self._new_state(place) for place in places]
+        states = [self._new_state(topic_partition) for topic_partition in partitions]
         for state in states:
             self._subscriptions.add(state)
         if states:
@@ -137,25 +140,32 @@ class TopicTracker:
         """Add partitions, seek to their offsets if given, and stop following the subscription."""
         subscriptions = self._subscriptions
         self._is_manual = True
-        self.assign(place for place in offsets if place not in subscriptions.assigned)
-        for place, offset in offsets.items():
+        self.assign(
+            topic_partition
+            for topic_partition in offsets
+            if topic_partition not in subscriptions.assigned
+        )
+        for topic_partition, offset in offsets.items():
             if offset is not None:
-                subscriptions.seek(subscriptions.assigned[place], max(offset, UNKNOWN))
+                subscriptions.seek(subscriptions.assigned[topic_partition], max(offset, UNKNOWN))
 
     def update(self) -> None:
         """Update the assignment for topics that were created, extended, deleted or recreated."""
         subscriptions = self._subscriptions
         assigns_itself = not (self._is_manual or self._settings.is_member)
         subscribed = set(self.subscribed())
-        for place, state in list(subscriptions.assigned.items()):
-            info, topic_id = self._existing(place.topic), self._topic_id(place.topic)
+        for topic_partition, state in list(subscriptions.assigned.items()):
+            info, topic_id = (
+                self._existing(topic_partition.topic),
+                self._topic_id(topic_partition.topic),
+            )
             if info is None:
-                if assigns_itself and place.topic not in subscribed:
+                if assigns_itself and topic_partition.topic not in subscribed:
                     subscriptions.remove(state)
             elif state.topic_id is None:
                 state.topic_id, state.retry_at = topic_id, 0.0
             elif state.topic_id != topic_id:
-                if assigns_itself and place.partition not in info.partitions:
+                if assigns_itself and topic_partition.partition not in info.partitions:
                     subscriptions.remove(state)
                 else:
                     self._restart(state, topic_id)
@@ -166,24 +176,27 @@ class TopicTracker:
     def _restart(self, state: PartitionState, topic_id: UUID | None) -> None:
         logger.warning(
             "%s-%d: the topic was deleted and created again, reading it from the start",
-            *state.place,
+            *state.topic_partition,
         )
         state.topic_id = topic_id
         state.initial_offset = state.committed = state.end_offset = UNKNOWN
         self._subscriptions.reset([state], EARLIEST)
 
-    def _new_state(self, place: TopicPartition) -> PartitionState:
-        settings, topic_id = self._settings, self._topic_id(place.topic)
+    def _new_state(self, topic_partition: TopicPartition) -> PartitionState:
+        settings, topic_id = self._settings, self._topic_id(topic_partition.topic)
         state = PartitionState(
-            place, settings.start, awaits_committed=settings.group_id is not None, topic_id=topic_id
+            topic_partition,
+            settings.start,
+            awaits_committed=settings.group_id is not None,
+            topic_id=topic_id,
         )
-        if self._is_manual or place.topic in self._hidden_topics:
+        if self._is_manual or topic_partition.topic in self._hidden_topics:
             return state
         old = self._old_partitions
-        if place not in old or topic_id not in (None, old[place]):
+        if topic_partition not in old or topic_id not in (None, old[topic_partition]):
             state.reset_to = EARLIEST
         else:
-            state.initial_offset = self._latest.get(place, UNKNOWN)
+            state.initial_offset = self._latest.get(topic_partition, UNKNOWN)
         return state
 
     def _partitions(self) -> list[TopicPartition]:

@@ -182,7 +182,7 @@ class ClassicMembership(Membership):
             protocol_type=PROTOCOL_TYPE,
             protocols=[self._protocol(each) for each in settings.assignors],
         )
-        joined = await self._ask_patiently(request, JoinGroupResponse, 9)
+        joined = await self._ask_with_rebalance_timeout(request, JoinGroupResponse, 9)
         if joined.error_code == ErrorCode.MEMBER_ID_REQUIRED:
             coordinator.member_id = joined.member_id
             return None
@@ -231,23 +231,27 @@ class ClassicMembership(Membership):
             protocol_type=PROTOCOL_TYPE,
             protocol_name=protocol,
             assignments=[
-                SyncGroupRequestAssignment(member_id=member, assignment=write_assignment(places))
-                for member, places in assignment.items()
+                SyncGroupRequestAssignment(
+                    member_id=member, assignment=write_assignment(partitions)
+                )
+                for member, partitions in assignment.items()
             ],
         )
-        answer = await self._ask_patiently(request, SyncGroupResponse, 5)
+        answer = await self._ask_with_rebalance_timeout(request, SyncGroupResponse, 5)
         if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
             return None
         coordinator.check(answer.error_code)
         self._renew_session()
         return read_assignment(answer.assignment)
 
-    async def _ask_patiently(self, request: Message, response: type[R], at_most: int) -> R:
+    async def _ask_with_rebalance_timeout(
+        self, request: Message, response: type[R], at_most: int
+    ) -> R:
         """Send JoinGroup or SyncGroup with a timeout that allows for the slowest member."""
         timeout_s = self._settings.rebalance_timeout_ms / 1000 + _JOIN_SLACK_S
         deadline = self._cluster.deadline(timeout_s)
         return await self._coordinator.ask(
-            request, response, deadline, at_most, patience_s=timeout_s
+            request, response, deadline, at_most, response_timeout_s=timeout_s
         )
 
     def _partition_counts(self, topics: Iterable[str]) -> dict[str, int]:

@@ -52,12 +52,12 @@ def read_subscription(data: bytes, instance_id: str | None) -> Subscription:
     )
 
 
-def write_assignment(places: Iterable[TopicPartition]) -> bytes:
+def write_assignment(partitions: Iterable[TopicPartition]) -> bytes:
     """Encode one member's assignment for a SyncGroup request."""
     message = assignment_schema.ConsumerProtocolAssignment(
         assigned_partitions=[
-            assignment_schema.TopicPartition(topic=topic, partitions=partitions)
-            for topic, partitions in by_topic(sorted(places)).items()
+            assignment_schema.TopicPartition(topic=topic, partitions=numbers)
+            for topic, numbers in by_topic(sorted(partitions)).items()
         ]
     )
     return _VERSION.pack(_ASSIGNMENT_VERSION) + encode(message, _ASSIGNMENT_VERSION)

@@ -33,10 +33,10 @@ _FENCED: Final = (
 class RebalanceListener(Protocol):
     """Receives the changes to the set of partitions that a member owns."""
 
-    async def assigned(self, places: list[TopicPartition]) -> None:
+    async def assigned(self, partitions: list[TopicPartition]) -> None:
         """Start consuming the partitions that a rebalance has added. The list may be empty."""
 
-    async def revoked(self, places: list[TopicPartition]) -> None:
+    async def revoked(self, partitions: list[TopicPartition]) -> None:
         """Stop consuming these partitions. Other members receive them after this returns."""
 
     def fenced(self) -> None:

@@ -34,8 +34,8 @@ _METADATA_MAX_IDLE_S: Final = 300
 """The producer stops refreshing a topic's metadata after this long without records."""
 _REQUEST_MAX_BYTES: Final = 100 << 20
 """A broker closes the connection on a larger request, which would delay all other records."""
-_LONG_TURN_BYTES: Final = 16 * 1024
-_LONG_TURN_MS: Final = 2
+_LONG_ITERATION_BYTES: Final = 16 * 1024
+_LONG_ITERATION_MS: Final = 2
 
 
 class TopicQueues:
@@ -69,7 +69,7 @@ class RecordAccumulator:
         sender: Sender,
     ) -> None:
         self.topics: dict[str, TopicQueues] = {}
-        self.turn_ms: int | None = None
+        self.iteration_ms: int | None = None
         """The timestamp of the current event loop iteration, or None before its first record."""
         self._partitioner = config.partitioner
         self._key_hashes = KeyHashes()
@@ -79,29 +79,29 @@ class RecordAccumulator:
         self._sender = sender
         self._loop = asyncio.get_running_loop()
         self._clock = WallClock()
-        self._bytes_before_turn = 0
+        self._bytes_before_iteration = 0
 
     # --- event loop iterations
 
-    def join_turn(self) -> int:
+    def join_iteration(self) -> int:
         """Schedule the sender for the end of this loop iteration, and return its timestamp."""
-        if self.turn_ms is None:
+        if self.iteration_ms is None:
             check_loop(self._loop)
-            self.turn_ms = self._clock.now_ms()
-            self._bytes_before_turn = self._incomplete.size_bytes
-            self._loop.call_soon(self._end_turn)
-        return self.turn_ms
+            self.iteration_ms = self._clock.now_ms()
+            self._bytes_before_iteration = self._incomplete.size_bytes
+            self._loop.call_soon(self._end_iteration)
+        return self.iteration_ms
 
-    def _end_turn(self) -> None:
-        self.turn_ms = None
+    def _end_iteration(self) -> None:
+        self.iteration_ms = None
         self._sender.drain()
 
     @property
-    def turn_is_long(self) -> bool:
+    def iteration_is_long(self) -> bool:
         """Whether the application should yield to the event loop before it sends more."""
-        return self.turn_ms is not None and (
-            self._incomplete.size_bytes - self._bytes_before_turn >= _LONG_TURN_BYTES
-            or self._clock.now_ms() - self.turn_ms >= _LONG_TURN_MS
+        return self.iteration_ms is not None and (
+            self._incomplete.size_bytes - self._bytes_before_iteration >= _LONG_ITERATION_BYTES
+            or self._clock.now_ms() - self.iteration_ms >= _LONG_ITERATION_MS
         )
 
     # --- records
@@ -161,7 +161,7 @@ class RecordAccumulator:
         deadline: float,
     ) -> Delivery:
         """Append a record that `send` accepted earlier. On a ConfigError, fail only that record."""
-        self.join_turn()
+        self.join_iteration()
         try:
             if partition is not None and partition >= topic.partition_count:
                 raise no_such_partition(topic.name, topic.partition_count, partition)

@@ -111,8 +111,8 @@ class BulkSend:
             if pipeline.serializer is not None:
                 records = list(map(pipeline.serializer.serialize, repeat(self._topic), *chunk))
             for key, value in records:
-                while not pipeline.incomplete.has_room:
-                    await pipeline.sender.without_linger(pipeline.incomplete.wait_for_room)
+                while not pipeline.incomplete.has_free_space:
+                    await pipeline.sender.without_linger(pipeline.incomplete.wait_for_free_space)
                     topic = await self._ready_topic(deadline)
                 self._append(topic, key, value)
 
@@ -128,7 +128,7 @@ class BulkSend:
 
     def _append(self, topic: TopicQueues, key: bytes | None, value: bytes | None) -> None:
         accumulator = self._pipeline.accumulator
-        now_ms = accumulator.turn_ms or accumulator.join_turn()
+        now_ms = accumulator.iteration_ms or accumulator.join_iteration()
         payload = encode_payload(key, value, self._headers)
         delivery = accumulator.append(topic, self._partition, now_ms, key, payload)
         batch, index = delivery.batch, delivery.index

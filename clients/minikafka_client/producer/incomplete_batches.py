@@ -86,7 +86,7 @@ class IncompleteBatches:
         self._reporter = reporter
         self._loop = asyncio.get_running_loop()
         self._results: dict[ProduceResult, None] = {}
-        self._room = asyncio.Event()
+        self._space_freed = asyncio.Event()
         self._expiry: asyncio.TimerHandle | None = None
         self._expiry_due = 0.0
         self._failed_records = cluster.metrics.counter("record-error-total")
@@ -107,7 +107,7 @@ class IncompleteBatches:
         del self._results[result]
         self.size_bytes -= result.size_bytes
         if self.size_bytes <= self._buffer_bytes // 2:
-            self._room.set()
+            self._space_freed.set()
         if failure is None:
             result.finish(None)
             return
@@ -156,7 +156,7 @@ class IncompleteBatches:
     # --- memory
 
     @property
-    def has_room(self) -> bool:
+    def has_free_space(self) -> bool:
         """Whether at least half of the buffer is free."""
         return self.size_bytes <= self._buffer_bytes // 2
 
@@ -168,11 +168,11 @@ class IncompleteBatches:
                 f"{self._buffer_bytes}): await producer.ready() before sending more"
             )
 
-    async def wait_for_room(self) -> None:
+    async def wait_for_free_space(self) -> None:
         """Wait until at least half of the buffer is free."""
-        while not self.has_room:
-            self._room.clear()
-            await self._room.wait()
+        while not self.has_free_space:
+            self._space_freed.clear()
+            await self._space_freed.wait()
 
     # --- delivery timeout
 

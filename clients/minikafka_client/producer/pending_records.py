@@ -108,7 +108,9 @@ class PendingRecords:
         if backlog is None:
             check_topic(topic)
             backlog = self.backlogs[topic] = deque()
-            task = self._cluster.scope.spawn(self._work_off(topic, backlog), f"prepare {topic}")
+            task = self._cluster.scope.spawn(
+                self._drain_backlog(topic, backlog), f"prepare {topic}"
+            )
             task.add_done_callback(partial(self._fail_rest, topic, backlog))
         if not backlog or backlog[-1].done or now - backlog[-1].created > _GROUP_INTERVAL_S:
             backlog.append(_PendingGroup(topic, now, self._cluster.deadline()))
@@ -129,7 +131,7 @@ class PendingRecords:
         empty.highest_partition = partition
         return await self._prepare(empty)
 
-    async def _work_off(self, name: str, backlog: deque[_PendingGroup]) -> None:
+    async def _drain_backlog(self, name: str, backlog: deque[_PendingGroup]) -> None:
         while backlog:
             group = backlog[0]
             try:

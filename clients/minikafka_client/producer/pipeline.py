@@ -107,7 +107,7 @@ class Pipeline:
         self._closed = asyncio.Event()
         self.is_open = False
         try:
-            await self._wind_down(deadline)
+            await self._finish_pending(deadline)
         finally:
             unsent = self.incomplete.describe()
             self.incomplete.fail_all(Closed(f"the producer was closed with {unsent}"))
@@ -116,7 +116,7 @@ class Pipeline:
             await self.cluster.close()
             await self._reporter.close(max(0, deadline - asyncio.get_running_loop().time()))
 
-    async def _wind_down(self, deadline: float) -> None:
+    async def _finish_pending(self, deadline: float) -> None:
         if self._transactions is not None:
             await self._transactions.close(Closed("the producer was closed"), deadline)
         elif deadline > asyncio.get_running_loop().time():
@@ -156,7 +156,7 @@ class Pipeline:
         encoded_headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
         if partition is not None and (type(partition) is not int or partition < 0):
             partition = check_partition(partition)
-        now_ms = self.accumulator.turn_ms or self.accumulator.join_turn()
+        now_ms = self.accumulator.iteration_ms or self.accumulator.join_iteration()
         timestamp_ms = now_ms if timestamp_ms is None else check_timestamp(timestamp_ms)
         if self.serializer is None:
             if type(value) is not bytes or (key is not None and type(key) is not bytes):
@@ -184,15 +184,15 @@ class Pipeline:
 
     async def ready(self, timeout_ms: float | None) -> None:
         """Wait for buffer space, or yield if the caller has kept the event loop busy."""
-        if not self.incomplete.has_room:
+        if not self.incomplete.has_free_space:
             try:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
-                    await self.sender.without_linger(self.incomplete.wait_for_room)
+                    await self.sender.without_linger(self.incomplete.wait_for_free_space)
             except TimeoutError:
                 raise BufferFull(
                     f"the buffer is still full: {self.incomplete.describe()}"
                 ) from None
-        elif self.accumulator.turn_is_long:
+        elif self.accumulator.iteration_is_long:
             await yield_to_loop()
         if not self.is_open:
             raise Closed("the producer is closed")
@@ -229,7 +229,10 @@ class Pipeline:
             transactions.fail(error)
             raise
         if offsets is not None:
-            staged = {place: OffsetAndEpoch(offset) for place, offset in offsets.items()}
+            staged = {
+                topic_partition: OffsetAndEpoch(offset)
+                for topic_partition, offset in offsets.items()
+            }
         await transactions.send_offsets(group, staged, deadline)
 
     async def commit_transaction(self, deadline: float) -> None:

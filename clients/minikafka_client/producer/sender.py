@@ -48,7 +48,7 @@ _BATCH_OVERHEAD_BYTES: Final = 16
 """Upper bounds on the fixed overhead of a request and of each batch in it. They exclude the
 transactional id and the topic names.
 """
-_SUSPICIOUS_BYTES: Final = 1_000_000
+_LARGE_REQUEST_BYTES: Final = 1_000_000
 """Some hosted Kafka services close the connection when a request is about this large."""
 _BROKER_TIMEOUT_SHARE: Final = 0.9
 """The fraction of the request timeout that the broker gets, so that it reports missing replicas
@@ -84,7 +84,7 @@ class Sender:
         self._loop = asyncio.get_running_loop()
         self._timeout_s = cluster.config.request_timeout_s
         self._header_bytes = _HEADER_BYTES + len((cluster.config.client_id or "").encode())
-        self._room_bytes = (config.max_request_bytes or _REQUEST_MAX_BYTES) - (
+        self._request_capacity_bytes = (config.max_request_bytes or _REQUEST_MAX_BYTES) - (
             self._header_bytes + _REQUEST_OVERHEAD_BYTES + len(config.transactional_id or "")
         )
         self._in_flight: defaultdict[int, int] = defaultdict(int)
@@ -135,7 +135,7 @@ class Sender:
             if self._in_flight[leader] >= self._config.max_in_flight:
                 continue
             size = sizes.get(leader, 0) + _BATCH_OVERHEAD_BYTES + len(queue.topic)
-            is_full = leader in sizes and size + batch.size_bytes > self._room_bytes
+            is_full = leader in sizes and size + batch.size_bytes > self._request_capacity_bytes
             if is_full or not self._is_ready(queue, batch, leader):
                 continue
             queue.take(leader)
@@ -194,7 +194,7 @@ class Sender:
         body = encode_parts(self._request(batches), version)
         limit = self._config.max_request_bytes
         if limit is not None and self._header_bytes + sum(map(len, body)) > limit:
-            self._send_apart(leader, batches)
+            self._send_separately(leader, batches)
             return
         if self._config.acks:
             self._in_flight[leader] += 1
@@ -208,15 +208,15 @@ class Sender:
         if self._unconfirmed_bytes[leader] >= _UNCONFIRMED_MAX_BYTES:
             self._confirm(leader, channel)
 
-    def _send_apart(self, leader: int, batches: _Batches) -> None:
+    def _send_separately(self, leader: int, batches: _Batches) -> None:
         """Send the batches of an oversized request separately, or split a single batch.
 
         A request can exceed the limit because of one large record, or because compression enlarged
         a batch.
         """
-        for place, (queue, batch) in batches.items():
+        for topic_partition, (queue, batch) in batches.items():
             if len(batches) > 1:
-                self._send(leader, {place: (queue, batch)})
+                self._send(leader, {topic_partition: (queue, batch)})
             else:
                 self._responses.handle_oversized(queue, batch)
                 self.queues[queue] = None
@@ -346,6 +346,6 @@ class Sender:
 def _no_response(batches: _Batches, failure: ChannelError | None) -> NotConnected:
     text = str(failure or "the partition is missing from the Produce response")
     size = sum(len(batch.encoded) for _, batch in batches.values())
-    if isinstance(failure, ConnectionLost) and size >= _SUSPICIOUS_BYTES:
+    if isinstance(failure, ConnectionLost) and size >= _LARGE_REQUEST_BYTES:
         text += f" (if the broker rejects requests of {size} bytes, set max_request_bytes)"
     return NotConnected(text)

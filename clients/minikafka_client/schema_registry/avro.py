@@ -112,7 +112,7 @@ class AvroDeserializer(RegistryDeserializer[T]):
         """
         if self._reader is None and (schema := self._reader_schema) is not None:
             resolve = partial(self._registry.with_references, schema, self._subject(context))
-            references = (await self._registry.lag.wait_out(resolve)).references
+            references = (await self._registry.lag.retry_not_found(resolve)).references
             try:
                 self._reader = parse(ResolvedSchema(schema, references))
                 _as_record(declaration(self._reader, set(), is_bare=True))

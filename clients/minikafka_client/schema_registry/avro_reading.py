@@ -220,11 +220,11 @@ def _converted(node: dict[str, Any], *conversions: Convert | None) -> Any:
     steps = [each for each in conversions if each is not None]
     if not steps:
         return node if len(node) > 1 else node["type"]
-    convert = steps[0] if len(steps) == 1 else partial(_in_turn, steps)
+    convert = steps[0] if len(steps) == 1 else partial(_apply_all, steps)
     return {**node, "logicalType": _CONVERTED, "convert": convert}
 
 
-def _in_turn(steps: list[Convert], value: Any) -> Any:
+def _apply_all(steps: list[Convert], value: Any) -> Any:
     for step in steps:
         value = step(value)
     return value

@@ -19,7 +19,7 @@ from minikafka_client.errors import SchemaRegistryError
 T = TypeVar("T")
 
 _NOT_FOUND: Final = (40401, 40402, 40403)
-_VAIN_WAITS_PER_MINUTE: Final = 3
+_FAILED_WAITS_PER_MINUTE: Final = 3
 
 
 def is_not_found(error: SchemaRegistryError) -> bool:
@@ -41,16 +41,16 @@ class LagAllowance:
     def __init__(self, max_lag_s: float, node_count: int) -> None:
         self._max_lag_s = max_lag_s
         self._node_count = node_count
-        self._in_vain = deque([-math.inf] * _VAIN_WAITS_PER_MINUTE, _VAIN_WAITS_PER_MINUTE)
+        self._failed_waits = deque([-math.inf] * _FAILED_WAITS_PER_MINUTE, _FAILED_WAITS_PER_MINUTE)
 
-    async def wait_out(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
+    async def retry_not_found(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
         """Return the result of `ask()`, retrying after "not found" for up to the maximum lag.
 
         Unless `is_new` is set, each node is queried once without waiting. If all attempts fail, the
         last SchemaRegistryError is raised.
         """
         now = asyncio.get_running_loop().time
-        waits = is_new and now() - self._in_vain[0] > 60
+        waits = is_new and now() - self._failed_waits[0] > 60
         deadline = now() + (self._max_lag_s if waits else 0)
         backoff = Backoff(random_source(), 50, 500)
         for attempt in count(1):
@@ -62,7 +62,7 @@ class LagAllowance:
                     raise
                 if is_last:
                     if waits:
-                        self._in_vain.append(now())
+                        self._failed_waits.append(now())
                     raise
             if attempt >= self._node_count:
                 await asyncio.sleep(min(backoff.next_delay_s(), max(0, deadline - now())))

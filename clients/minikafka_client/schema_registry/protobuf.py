@@ -133,7 +133,7 @@ class ProtobufSerializer(Serializer[M]):
             return outline(ResolvedSchema(writer.schema, {}))
         registry = registration.registry
         ask = partial(registry.resolve, writer.schema_id, writer.subject)
-        stored = await registry.lag.wait_out(ask)
+        stored = await registry.lag.retry_not_found(ask)
         # Normalizing removes the map entry types, but a registry may return the original
         # descriptor.
         is_normalized = registration.normalizes and not registration.uses_latest
@@ -233,10 +233,10 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         indexes, encoded = read_indexes(unframe(data)[1])
         message = self._message_type.FromString(encoded)
         if indexes in self._other_names:
-            self._doubt(message, encoded, indexes)
+            self._check_other_type(message, encoded, indexes)
         return message
 
-    def _doubt(self, message: M, encoded: bytes, indexes: Indexes) -> None:
+    def _check_other_type(self, message: M, encoded: bytes, indexes: Indexes) -> None:
         name = self._other_names[indexes]
         text = f"a record read as {message.DESCRIPTOR.full_name} names the type {name}"
         other: Any = message.DESCRIPTOR.file.pool.FindMessageTypeByName(name)

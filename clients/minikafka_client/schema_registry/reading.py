@@ -32,7 +32,7 @@ else:
 Decode = Callable[[bytes], Any]
 
 _MISS_REMEMBERED_S: Final = 60.0
-_MISS_BELIEVED_MAX_S: Final = 1.0
+_MISS_CACHED_MAX_S: Final = 1.0
 
 
 class _Miss(NamedTuple):
@@ -40,7 +40,7 @@ class _Miss(NamedTuple):
 
     reason: str
     at_s: float
-    believed_s: float
+    cached_s: float
 
 
 class RegistryDeserializer(FramedDeserializer[T]):
@@ -86,14 +86,14 @@ class RegistryDeserializer(FramedDeserializer[T]):
         for head in filter(None, dict.fromkeys(map(prefix_of, payloads))):
             key = context, head
             miss = self._misses.get(key)
-            if key in self._decoders or (miss and now() < miss.at_s + miss.believed_s):
+            if key in self._decoders or (miss and now() < miss.at_s + miss.cached_s):
                 continue
             found = await self._fetch(unframe(head)[0], context, is_new=miss is None)
             if isinstance(found, ResolvedSchema):
                 self._decoders[key] = self._decoder(found)
             else:
-                believed_s = min(2 * miss.believed_s + 0.01, _MISS_BELIEVED_MAX_S) if miss else 0
-                self._misses[key] = _Miss(str(found), now(), believed_s)
+                cached_s = min(2 * miss.cached_s + 0.01, _MISS_CACHED_MAX_S) if miss else 0
+                self._misses[key] = _Miss(str(found), now(), cached_s)
 
     def deserialize(self, data: bytes, context: SerializationContext) -> T:
         """Decode a payload that was passed to `prepare` before.
@@ -126,7 +126,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         registry, subject = self._registry, self._subject(context)
         try:
             ask = partial(registry.resolve, schema_id, subject)
-            return await registry.lag.wait_out(ask, is_new=is_new)
+            return await registry.lag.retry_not_found(ask, is_new=is_new)
         except SchemaRegistryError as error:
             if is_not_found(error):
                 return error

@@ -77,18 +77,18 @@ class Transport:
         failures: dict[int, SchemaRegistryError] = {}
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await self._try_in_turn(method, path, body, failures)
+                return await self._try_each_url(method, path, body, failures)
         except TimeoutError:
             text = "; ".join(map(str, failures.values())) or "no answer from the schema registry"
             status = next((each.status for each in failures.values() if each.status), None)
             raise SchemaRegistryError(f"timed out: {text}", status, retriable=True) from None
 
-    async def _try_in_turn(
+    async def _try_each_url(
         self, method: str, path: str, body: str | None, failures: dict[int, SchemaRegistryError]
     ) -> Any:
         backoff = Backoff(random_source(), 100, 1000)
-        for turn in count(self._preferred):
-            index = turn % len(self._urls)
+        for attempt in count(self._preferred):
+            index = attempt % len(self._urls)
             if index in failures:
                 await asyncio.sleep(backoff.next_delay_s())
             try:

@@ -83,7 +83,7 @@ class Registration:
         """
         registry, normalize = self.registry, self.normalizes
         if self.uses_latest or schema is None:
-            latest = await registry.lag.wait_out(partial(registry.get_version, subject))
+            latest = await registry.lag.retry_not_found(partial(registry.get_version, subject))
             if (kind := latest.schema.schema_type) != self._schema_type:
                 raise ConfigError(
                     f"the latest schema of {subject} is {kind}, not {self._schema_type}"
@@ -110,7 +110,7 @@ class Registration:
 
     async def _lookup(self, subject: str, schema: Schema) -> RegisteredSchema:
         ask = partial(self.registry.lookup, subject, schema, normalize=self.normalizes)
-        return await self.registry.lag.wait_out(ask)
+        return await self.registry.lag.retry_not_found(ask)
 
 
 class DocumentSerializer(Serializer[T]):
@@ -156,7 +156,7 @@ class DocumentSerializer(Serializer[T]):
         schema_id, schema, found_under = await registration.writer_schema(subject, self._schema)
         registry = registration.registry
         resolve = partial(registry.with_references, schema, found_under)
-        encode = self._compile(await registry.lag.wait_out(resolve))
+        encode = self._compile(await registry.lag.retry_not_found(resolve))
         head = prefix(schema_id)
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
 

@@ -137,7 +137,7 @@ def tls_context(options: TlsOptions) -> SSLContext:
     certfile, keyfile = options.get("ssl_certfile"), options.get("ssl_keyfile")
     if keyfile and not certfile:
         raise ConfigError("ssl_keyfile needs ssl_certfile")
-    context = _trusting(options.get("ssl_cafile"), options.get("ssl_cadata"))
+    context = _context_with_cas(options.get("ssl_cafile"), options.get("ssl_cadata"))
     # Verify the same way on every Python version, and as Java does. Any trusted certificate is a
     # trust anchor, even if it is not a root. A chain need not have the key identifiers and key
     # usages that RFC 5280 requires of public CAs.
@@ -157,7 +157,7 @@ def tls_context(options: TlsOptions) -> SSLContext:
     return context
 
 
-def _trusting(location: str | PathLike[str] | None, pem: str | None) -> SSLContext:
+def _context_with_cas(location: str | PathLike[str] | None, pem: str | None) -> SSLContext:
     """Return a context that trusts the given CAs, or the system's CAs if none are given.
 
     `location` is a PEM file or a hashed directory, and `pem` is PEM text.

@@ -89,27 +89,27 @@ class Feed:
                     self._scheduler.submit(window, record)
                     if window.fill >= 1:
                         window.paused = True
-                        self.consumer.pause(window.place)
+                        self.consumer.pause(window.topic_partition)
                 return
             except ClientError as error:
                 if not error.retriable or self.consumer.failure is not None:
                     raise
                 logger.warning("continuing to read after a retriable error: %s", error)
 
-    def resume_if_room(self, window: PartitionWindow) -> None:
+    def resume_if_drained(self, window: PartitionWindow) -> None:
         """Resume a paused partition once its window is at most half full."""
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
-            if window.place in self.consumer.assignment:
-                self.consumer.resume(window.place)
+            if window.topic_partition in self.consumer.assignment:
+                self.consumer.resume(window.topic_partition)
 
     def lag(self) -> dict[TopicPartition, int]:
         lags = {}
         for window in [*self.windows.values()]:
             # When another thread calls this, the partition may be revoked at any moment.
             with contextlib.suppress(ConfigError, Closed):
-                if (unread := self.consumer.lag(window.place)) is not None:
-                    lags[window.place] = unread + window.unfinished_count
+                if (unread := self.consumer.lag(window.topic_partition)) is not None:
+                    lags[window.topic_partition] = unread + window.unfinished_count
         return lags
 
     # --- commits
@@ -146,38 +146,44 @@ class Feed:
             for window in windows
             if (offset := window.finished_offset) is not None
             and offset != window.committed_offset
-            and self.windows.get(window.place) is window
+            and self.windows.get(window.topic_partition) is window
         }
         if offsets:
-            by_place = {window.place: offset for window, offset in offsets.items()}
-            await self.consumer.commit(by_place, timeout_ms=timeout_ms)
+            by_partition = {window.topic_partition: offset for window, offset in offsets.items()}
+            await self.consumer.commit(by_partition, timeout_ms=timeout_ms)
         for window, offset in offsets.items():
             window.committed_offset = offset
         return bool(offsets)
 
     async def _follow_position(self, window: PartitionWindow) -> None:
         """Advance an idle window to the consumer's position, which is past transaction markers."""
-        consumer, place = self.consumer, window.place
-        if not window.jobs and place in consumer.assignment and consumer.lag(place) is not None:
-            position = await consumer.position(place, _COORDINATOR_TIMEOUT_MS)
+        consumer, topic_partition = self.consumer, window.topic_partition
+        if (
+            not window.jobs
+            and topic_partition in consumer.assignment
+            and consumer.lag(topic_partition) is not None
+        ):
+            position = await consumer.position(topic_partition, _COORDINATOR_TIMEOUT_MS)
             if not window.jobs:
                 window.finished_offset = position
 
     # --- rebalances
 
-    async def _assigned(self, places: list[TopicPartition]) -> None:
-        await self._call(self._hooks["on_assigned"], places)
+    async def _assigned(self, partitions: list[TopicPartition]) -> None:
+        await self._call(self._hooks["on_assigned"], partitions)
         settings = self._settings
-        for place in places:
-            self.windows[place] = PartitionWindow(place, settings.order, settings.max_pending)
+        for topic_partition in partitions:
+            self.windows[topic_partition] = PartitionWindow(
+                topic_partition, settings.order, settings.max_pending
+            )
 
-    async def _revoked(self, places: list[TopicPartition]) -> None:
-        windows = [self.windows[place] for place in places]
+    async def _revoked(self, partitions: list[TopicPartition]) -> None:
+        windows = [self.windows[topic_partition] for topic_partition in partitions]
         # The hook and the commit after the drain must also fit into the rebalance timeout.
         drain_ms = min(self._settings.drain_timeout_ms, self._rebalance_timeout_ms / 2)
         try:
             await self._scheduler.drain(windows, drain_ms / 1000)
-            await self._call(self._hooks["on_revoked"], places)
+            await self._call(self._hooks["on_revoked"], partitions)
             try:
                 await self._commit(windows, self._rebalance_timeout_ms / 4)
             except ClientError as error:
@@ -185,13 +191,15 @@ class Feed:
                     "the commit failed, so finished records will be handled again: %s", error
                 )
         finally:
-            for place in places:
-                del self.windows[place]
+            for topic_partition in partitions:
+                del self.windows[topic_partition]
 
-    async def _lost(self, places: list[TopicPartition]) -> None:
-        await self._scheduler.drain([self.windows.pop(place) for place in places], 0)
-        await self._call(self._hooks["on_lost"] or self._hooks["on_revoked"], places)
+    async def _lost(self, partitions: list[TopicPartition]) -> None:
+        await self._scheduler.drain(
+            [self.windows.pop(topic_partition) for topic_partition in partitions], 0
+        )
+        await self._call(self._hooks["on_lost"] or self._hooks["on_revoked"], partitions)
 
-    async def _call(self, hook: RebalanceHook | None, places: list[TopicPartition]) -> None:
+    async def _call(self, hook: RebalanceHook | None, partitions: list[TopicPartition]) -> None:
         if hook is not None:
-            await call_hook(hook, places)
+            await call_hook(hook, partitions)

@@ -17,7 +17,7 @@ from minikafka_client.service.work import Work
 
 State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", "failed"]
 
-_PULSE_S: Final = 1.0
+_TICK_S: Final = 1.0
 _FAILING_FOR_S: Final = 3.0
 """Fetches must fail for this long to count, because a leader change makes them fail briefly."""
 
@@ -48,34 +48,34 @@ class Watchdog:
 
     def __init__(self, stuck_after_s: float) -> None:
         self._stuck_after_s = stuck_after_s
-        self._pulse: tuple[asyncio.AbstractEventLoop, float, float] | None = None
+        self._last_tick: tuple[asyncio.AbstractEventLoop, float, float] | None = None
         """The event loop, with the loop time and the real time at which it last ran."""
 
     async def run(self) -> None:
         """Record once per second that the event loop is running, until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
-            self._pulse = (loop, loop.time(), real_time_s())
-            await asyncio.sleep(_PULSE_S)
+            self._last_tick = (loop, loop.time(), real_time_s())
+            await asyncio.sleep(_TICK_S)
 
     def problem(self, jobs: Sequence[Work], stalls: Mapping[TopicPartition, Stall]) -> str | None:
         """Describe the first stuck job, partition or event loop, or return None."""
-        if self._pulse is None:
+        if self._last_tick is None:
             return None
-        loop, pulse, real_pulse = self._pulse
+        loop, tick, real_tick = self._last_tick
         if asyncio._get_running_loop() is loop:
             now, blocked_s = loop.time(), 0.0
         # uvloop's clock stops while the loop is blocked, so another thread must use real time.
         else:
-            since_s = real_time_s() - real_pulse
-            now, blocked_s = pulse + since_s, since_s - 2 * _PULSE_S
+            since_s = real_time_s() - real_tick
+            now, blocked_s = tick + since_s, since_s - 2 * _TICK_S
         oldest = min(jobs, key=lambda job: job.started, default=None)
         if oldest is not None and (age_s := now - oldest.started) >= self._stuck_after_s:
             return _stuck(*oldest.record[:3], age_s, oldest.obstacle)
-        for place, stall in stalls.items():
+        for topic_partition, stall in stalls.items():
             age_s = stall.duration_ms / 1000
             if age_s >= self._stuck_after_s or (stall.is_failure and age_s >= _FAILING_FOR_S):
-                return _stuck(*place, stall.offset, age_s, stall.reason)
+                return _stuck(*topic_partition, stall.offset, age_s, stall.reason)
         if blocked_s >= self._stuck_after_s:
             return f"the event loop has not run for {blocked_s:.0f} s"
         return None

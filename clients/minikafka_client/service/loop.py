@@ -4,20 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
+import signal
+import threading
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack, contextmanager
 from signal import Signals
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from minikafka.runtime.tasks import Scope, call_in_loop
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.config import at_least
 from minikafka_client.consumer import Stall
 from minikafka_client.errors import ClientError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.health import Health, State, Watchdog
 from minikafka_client.service.processor import RecordProcessor
-from minikafka_client.service.signals import on_signals
 from minikafka_client.service.work import Work
 
 logger = logging.getLogger(__name__)
@@ -83,7 +86,7 @@ class ServiceLoop(ABC):
             raise Closed("a Service runs only once")
         self._state, self._loop = "starting", asyncio.get_running_loop()
         try:
-            with on_signals(self._stop_signals, self._signalled):
+            with _on_signals(self._stop_signals, self._signalled):
                 await self._serve()
         finally:
             self._state = "stopped" if self._failure is None else "failed"
@@ -146,18 +149,15 @@ class ServiceLoop(ABC):
             shutdown.push_async_callback(scope.close)
             shutdown.push_async_callback(self._drain, 0)
             shutdown.callback(self._stop)
-            self._spawn(scope, self._watchdog.run(), "watchdog")
-            self._spawn(scope, self._start_and_read(scope), "reader")
+            spawn_essential(scope, self._task_cancelled, self._watchdog.run(), "watchdog")
+            spawn_essential(scope, self._task_cancelled, self._start_and_read(scope), "reader")
             await self._stopping.wait()
             await self._drain(self._drain_timeout_s)
 
-    def _spawn(self, scope: Scope, work: Coroutine[Any, Any, None], name: str) -> None:
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and not self._stopping.is_set():
-                text = f"the application has cancelled the service's task {name!r}"
-                self._fail(name, ClientError(text))
-
-        scope.spawn(work, name).add_done_callback(ended)
+    def _task_cancelled(self, name: str) -> None:
+        if not self._stopping.is_set():
+            text = f"the application has cancelled the service's task {name!r}"
+            self._fail(name, ClientError(text))
 
     def _stop(self) -> None:
         if self._state == "running":
@@ -188,3 +188,46 @@ class ServiceLoop(ABC):
                 "%s also failed while the service was stopping", task_name, exc_info=failure
             )
         self.stop()
+
+
+class _SignalHandler:
+    """One of a chain of handlers for a signal. `loop.add_signal_handler` would keep only one."""
+
+    def __init__(self, number: Signals, callback: Callable[[], None]) -> None:
+        self.active = True
+        self._callback = callback
+        self._loop = asyncio.get_running_loop()
+        self._pid = os.getpid()
+        self.previous = signal.getsignal(number)
+        signal.signal(number, self)
+
+    def __call__(self, number: int, frame: object) -> None:
+        # In a forked child, restore the previous handler so that `terminate()` still works.
+        if os.getpid() != self._pid:
+            signal.signal(number, self.previous or signal.SIG_DFL)
+            signal.raise_signal(number)
+            return
+        if self.active:
+            self._loop.call_soon_threadsafe(self._callback)
+        if isinstance(self.previous, _SignalHandler):
+            self.previous(number, frame)
+
+
+@contextmanager
+def _on_signals(numbers: Iterable[Signals], callback: Callable[[], None]) -> Iterator[None]:
+    """Call `callback` on the event loop for each of these signals while the block runs.
+
+    This does nothing outside the main thread, where Python cannot handle signals.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    handlers = {number: _SignalHandler(number, callback) for number in numbers if is_main}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            handler.active = False
+            while (
+                isinstance(current := signal.getsignal(number), _SignalHandler)
+                and not current.active
+            ):
+                signal.signal(number, current.previous or signal.SIG_DFL)

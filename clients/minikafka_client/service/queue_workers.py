@@ -26,7 +26,7 @@ logger = logging.getLogger(__name__)
 
 _UNWIND_S: Final = 0.1
 """How long to wait for a cancelled handler to exit."""
-_LAST_LETTERS_S: Final = 2.0
+_FINAL_DEAD_LETTER_TIMEOUT_S: Final = 2.0
 
 
 class QueueWorkers:
@@ -94,9 +94,9 @@ class QueueWorkers:
 
     async def _run(self, work: Work, record: ShareRecord) -> None:
         try:
-            verdict = await self._decide(work, record)
+            acknowledge = await self._decide(work, record)
             if not work.is_abandoned:
-                verdict(record)
+                acknowledge(record)
         except asyncio.CancelledError:
             # The application cancelled the task. Without a release, the lock would be renewed
             # forever.
@@ -177,7 +177,7 @@ class QueueWorkers:
 
     async def _abandon(self, work: Work) -> None:
         """Log an unfinished record, and write its dead letter if this was its last delivery."""
-        record, letters = work.record, self._processor.dead_letters
+        record, dead_letters = work.record, self._processor.dead_letters
         assert isinstance(record, ShareRecord), "a share consumer returns ShareRecords"
         where = "{}-{} at offset {}".format(*record[:3])
         if record.delivery_count < self.delivery_limit:
@@ -186,16 +186,16 @@ class QueueWorkers:
         cause: BaseException = work.failure or TimeoutError(
             "the service stopped before the handler finished"
         )
-        if letters is not None:
+        if dead_letters is not None:
             try:
-                async with asyncio.timeout(_LAST_LETTERS_S):
+                async with asyncio.timeout(_FINAL_DEAD_LETTER_TIMEOUT_S):
                     trace = work.trace or copy_context()
-                    await letters.send(record, record.delivery_count, cause, trace)
+                    await dead_letters.send(record, record.delivery_count, cause, trace)
             except (ClientError, TimeoutError) as error:
                 cause = error
             else:
                 logger.error(
-                    "moved to %s: %s is unfinished in its last delivery", letters.topic, where
+                    "moved to %s: %s is unfinished in its last delivery", dead_letters.topic, where
                 )
                 return
         logger.error("%s is unfinished in its last delivery, and is lost: %r", where, cause)

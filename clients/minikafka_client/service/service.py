@@ -8,6 +8,7 @@ from signal import SIGINT, SIGTERM, Signals
 from typing import Any, Final, Generic
 
 from minikafka.runtime.tasks import Scope
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.config import at_least
 from minikafka_client.consumer import Consumer
 from minikafka_client.consumer.settings import topic_names, topic_pattern
@@ -127,14 +128,14 @@ class Service(ServiceLoop, Generic[K, V]):
 
     def _condition(self) -> Condition:
         feed = self._feed
-        assignment = [window.place for window in [*feed.windows.values()]]
+        assignment = [window.topic_partition for window in [*feed.windows.values()]]
         return Condition(
             feed.problem, self._scheduler.in_progress, feed.consumer.stalls(), assignment
         )
 
     async def _read(self, scope: Scope) -> None:
         self._scheduler.start()
-        self._spawn(scope, self._feed.commit_periodically(), "commits")
+        spawn_essential(scope, self._task_cancelled, self._feed.commit_periodically(), "commits")
         await self._feed.read()
 
     def _begin_drain(self, timeout_s: float) -> None:
@@ -145,7 +146,7 @@ class Service(ServiceLoop, Generic[K, V]):
         await self._scheduler.drain(list(self._feed.windows.values()), timeout_s)
 
     def _progressed(self, window: PartitionWindow) -> None:
-        self._feed.resume_if_room(window)
+        self._feed.resume_if_drained(window)
 
 
 async def run(

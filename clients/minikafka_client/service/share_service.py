@@ -11,6 +11,7 @@ from signal import SIGINT, SIGTERM, Signals
 from typing import Any, Final, Generic
 
 from minikafka.runtime.tasks import Scope
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.config import at_least
 from minikafka_client.consumer.settings import topic_names
 from minikafka_client.errors import AuthorizationError, ClientError, ConfigError
@@ -29,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 _DEFAULT_RETRY: Final = Retry(attempts=None)
 _DEFAULT_DELIVERY_LIMIT: Final = 5
-_LOOK_EVERY_S: Final = 5.0
+_RECHECK_INTERVAL_S: Final = 5.0
 
 
 class ShareService(ServiceLoop, Generic[K, V]):
@@ -126,7 +127,7 @@ class ShareService(ServiceLoop, Generic[K, V]):
 
     async def _read(self, scope: Scope) -> None:
         await self._follow_limit()
-        self._spawn(scope, self._watch_group(), "backlog")
+        spawn_essential(scope, self._task_cancelled, self._watch_group(), "backlog")
         if not self._stopping.is_set():
             await self._workers.read()
 
@@ -141,8 +142,10 @@ class ShareService(ServiceLoop, Generic[K, V]):
             # Errors are ignored here, because the consumer's own requests report the same problems.
             with contextlib.suppress(ClientError):
                 backlog = await self._queue.backlog()
-                self._backlog = {place: each.lag or 0 for place, each in backlog.items()}
-            await asyncio.sleep(_LOOK_EVERY_S)
+                self._backlog = {
+                    topic_partition: each.lag or 0 for topic_partition, each in backlog.items()
+                }
+            await asyncio.sleep(_RECHECK_INTERVAL_S)
             with contextlib.suppress(ClientError):
                 await self._follow_limit()
 

@@ -32,8 +32,8 @@ class Job(Work):
 class PartitionWindow:
     """Decides which jobs of a partition may start, and which offset may be committed."""
 
-    def __init__(self, place: TopicPartition, order: Order, max_records: int) -> None:
-        self.place = place
+    def __init__(self, topic_partition: TopicPartition, order: Order, max_records: int) -> None:
+        self.topic_partition = topic_partition
         self.jobs: deque[Job] = deque()
         self.finished_offset: int | None = None
         """The offset below which all records are finished, which is the offset to commit."""

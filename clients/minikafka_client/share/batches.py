@@ -36,7 +36,9 @@ class Acquired(NamedTuple):
     error: ClientError | None
 
 
-def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: bool) -> Acquired:
+def read_acquired(
+    topic_partition: TopicPartition, data: PartitionData, *, check_crcs: bool
+) -> Acquired:
     """Extract the acquired records from a response, which contains whole batches.
 
     Transaction markers and offsets that compaction has removed are acknowledged as gaps. Unreadable
@@ -59,16 +61,21 @@ def read_acquired(place: TopicPartition, data: PartitionData, *, check_crcs: boo
                 try:
                     if check_crcs and not has_valid_crc(raw):
                         raise CorruptData(
-                            f"{place[0]}-{place[1]}: wrong CRC of the batch at offset {first}"
+                            f"{topic_partition[0]}-{topic_partition[1]}: wrong CRC of the batch "
+                            f"at offset {first}"
                         )
                     if not header.is_control:
-                        records += _delivered(FetchedBatch(place, raw, header, first, end), counts)
+                        records += _delivered(
+                            FetchedBatch(topic_partition, raw, header, first, end), counts
+                        )
                 except ClientError as unreadable:
                     error = unreadable
                     others |= dict.fromkeys(counts, AcknowledgeType.RELEASE)
             read_to = end
     except CorruptRecordError as damage:
-        error = CorruptData(f"{place.topic}-{place.partition} after offset {read_to}: {damage}")
+        error = CorruptData(
+            f"{topic_partition.topic}-{topic_partition.partition} after offset {read_to}: {damage}"
+        )
     if len(records) < sum(each.last_offset - each.first_offset + 1 for each in ranges):
         known = {record.offset for record in records}.union(others)
         for offset, _ in _delivery_counts(ranges, 0, lasts[-1] + 1):

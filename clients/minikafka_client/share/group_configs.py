@@ -12,7 +12,7 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.errors import AuthorizationError, NotConnected
 
 _RESET: Final = "share.auto.offset.reset"
-_SPREAD_S: Final = 0.02
+_POLL_INTERVAL_S: Final = 0.02
 
 
 class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
@@ -39,7 +39,7 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
             while await self._is_up(node_id, deadline):
                 if await self._start_at(node_id, deadline) == start:
                     break
-                await asyncio.sleep(_SPREAD_S)
+                await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _is_up(self, node_id: int, deadline: float) -> bool:
         """Return whether a broker is reachable. An offline broker catches up before it serves."""

@@ -22,7 +22,7 @@ class SharePartition(NamedTuple):
     """A partition with both its topic id, for requests, and its topic name, for messages."""
 
     topic_id: UUID
-    place: TopicPartition
+    topic_partition: TopicPartition
 
 
 Acknowledgements: TypeAlias = dict[SharePartition, dict[int, AcknowledgeType]]
@@ -73,7 +73,9 @@ class Locks:
         self._ends.clear()
         self.renewal_due = inf
 
-    def tell(self, partition: SharePartition, offset: int, kind: AcknowledgeType) -> None:
+    def add_acknowledgement(
+        self, partition: SharePartition, offset: int, kind: AcknowledgeType
+    ) -> None:
         """Queue an acknowledgement for the next request."""
         if not self.pending:
             self._on_pending()
@@ -154,7 +156,7 @@ class Holdings:
         the request.
         """
         if in_time := held.locks.is_locked(held, now):
-            held.locks.tell(held.partition, held.record.offset, kind)
+            held.locks.add_acknowledgement(held.partition, held.record.offset, kind)
         self._remove(held)
         return in_time
 

@@ -23,7 +23,7 @@ from minikafka_client.cluster import Cluster
 from minikafka_client.errors import ClientError
 from minikafka_client.group_coordinator import GroupCoordinator
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import Trouble
+from minikafka_client.share.trouble import FailureTracker
 
 logger = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ class ShareMembership:
         self,
         cluster: Cluster,
         settings: ShareSettings,
-        trouble: Trouble,
+        trouble: FailureTracker,
         on_assignment: Callable[[], None],
     ) -> None:
         self.member_id = str(random_uuid(cluster.random))

@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Coroutine
 from contextvars import copy_context
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from minikafka.channel.errors import UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
-from minikafka_client.cluster.lifetime import shared_result
+from minikafka_client.cluster.lifetime import shared_result, spawn_essential
 from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout
 from minikafka_client.fetched import TopicPartition, describe
@@ -27,7 +27,7 @@ from minikafka_client.share.worker import Worker
 
 logger = logging.getLogger(__name__)
 
-_LOOK_EVERY_S: Final = 1.0
+_RECHECK_INTERVAL_S: Final = 1.0
 """How often the leaders are rechecked. A hanging leader is replaced without any response."""
 _REFRESH_EVERY_S: Final = 5.0
 
@@ -43,6 +43,7 @@ class ShareRuntime:
         self._sessions: dict[int, ShareSession] = {}
         self.reader = ShareReader(worker, self._sessions.values())
         self._scope = Scope("minikafka-share-consumer", self._task_failed, copy_context())
+        self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
         self._session_tasks: list[asyncio.Task[None]] = []
         self._other_tasks: list[asyncio.Task[None]] = []
         self._closing: asyncio.Task[None] | None = None
@@ -104,22 +105,22 @@ class ShareRuntime:
                 cluster.refresh_soon()
                 refreshed_at = worker.now()
             retry_s = cluster.config.retry_backoff_ms / 1000
-            await worker.routing_due.wait(_LOOK_EVERY_S if is_settled else retry_s)
+            await worker.routing_due.wait(_RECHECK_INTERVAL_S if is_settled else retry_s)
 
     def _route(self) -> bool:
         """Give each assigned partition to its leader's session. Return whether all were routed."""
         cluster, worker = self.cluster, self.worker
         assigned, now = self._assigned(), worker.now()
-        self.assignment = sorted(each.place for each in assigned)
+        self.assignment = sorted(each.topic_partition for each in assigned)
         for partition in worker.retry_at.keys() - assigned:
             worker.recovered(partition)
         by_leader: dict[int, list[SharePartition]] = {node_id: [] for node_id in self._sessions}
         for partition in assigned:
             if worker.retry_at.get(partition, now) <= now:
-                if (leader := cluster.leader(*partition.place)) >= 0:
+                if (leader := cluster.leader(*partition.topic_partition)) >= 0:
                     by_leader.setdefault(leader, []).append(partition)
                 else:
-                    where = describe([partition.place])
+                    where = describe([partition.topic_partition])
                     worker.back_off(partition, BrokerError(ErrorCode.LEADER_NOT_AVAILABLE, where))
         for node_id, partitions in by_leader.items():
             if (session := self._sessions.get(node_id)) is None:
@@ -148,14 +149,9 @@ class ShareRuntime:
 
     # --- tasks and closing
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and self._closing is None:
-                self.worker.errors.cancelled(name)
-
-        task = self._scope.spawn(work, name)
-        task.add_done_callback(ended)
-        return task
+    def _task_cancelled(self, name: str) -> None:
+        if self._closing is None:
+            self.worker.errors.cancelled(name)
 
     def _task_failed(self, name: str, failure: BaseException) -> None:
         self.worker.is_acquiring = False

@@ -92,7 +92,7 @@ class ShareSession:
                     await self.due.wait(None if due_at == inf else due_at - now)
                     continue
             except ClientError as error:
-                self._lose(error)
+                self._reset(error)
                 worker.failed(what, error)
                 await asyncio.sleep(backoff.next_delay_s())
             else:
@@ -102,7 +102,7 @@ class ShareSession:
             try:
                 await self._acknowledge(self._take_pending(), _CLOSE_EPOCH)
             except ClientError as error:
-                self._lose(error)
+                self._reset(error)
 
     def _note_pending(self) -> None:
         self._send_at = self._worker.now() + _LINGER_S
@@ -116,8 +116,8 @@ class ShareSession:
 
     async def _fetch(self, max_records: int) -> None:
         worker, settings, wanted = self._worker, self._worker.settings, set(self.wanted)
-        told = self._take_pending()
-        named = (wanted - self._partitions).union(told)
+        acknowledgements = self._take_pending()
+        named = (wanted - self._partitions).union(acknowledgements)
         forgotten = (self._partitions | named) - wanted
         # The wait must be short, because locks cannot be renewed while a fetch is waiting.
         longest_s = _FIRST_WAIT_S if self.locks.duration_s == inf else self.locks.duration_s / 4
@@ -132,7 +132,7 @@ class ShareSession:
             max_records=max_records,
             batch_size=max_records,
             share_acquire_mode=settings.acquire_mode,
-            topics=_fetch_topics(named, told),
+            topics=_fetch_topics(named, acknowledgements),
             forgotten_topics_data=[
                 share_fetch.ForgottenTopic(topic_id=topic_id, partitions=indexes)
                 for topic_id, indexes in by_topic(_by_id(forgotten)).items()
@@ -154,7 +154,7 @@ class ShareSession:
         self._answered()
 
     def _receive(self, partition: SharePartition, data: share_fetch.PartitionData) -> None:
-        worker, where = self._worker, describe([partition.place])
+        worker, where = self._worker, describe([partition.topic_partition])
         if data.acknowledge_error_code:
             error = BrokerError(data.acknowledge_error_code, where, data.acknowledge_error_message)
             worker.not_acknowledged(error)
@@ -163,16 +163,18 @@ class ShareSession:
             return
         worker.recovered(partition)
         if data.acquired_records:
-            acquired = read_acquired(partition.place, data, check_crcs=worker.settings.check_crcs)
+            acquired = read_acquired(
+                partition.topic_partition, data, check_crcs=worker.settings.check_crcs
+            )
             worker.holdings.add(self.locks, partition, acquired.records, worker.now())
             worker.received.value += len(acquired.records)
             for offset, kind in acquired.others.items():
-                self.locks.tell(partition, offset, kind)
+                self.locks.add_acknowledgement(partition, offset, kind)
             if acquired.error is not None:
                 worker.back_off(partition, acquired.error)
 
-    async def _acknowledge(self, told: Acknowledgements, epoch: int) -> None:
-        for error in (await self._send(told, epoch)).values():
+    async def _acknowledge(self, acknowledgements: Acknowledgements, epoch: int) -> None:
+        for error in (await self._send(acknowledgements, epoch)).values():
             self._worker.not_acknowledged(error)
         self._answered()
 
@@ -185,16 +187,18 @@ class ShareSession:
         locks = self.locks
         if not (due := locks.take_renewals(now)):
             return
-        told: Acknowledgements = {}
+        acknowledgements: Acknowledgements = {}
         for held in due:
-            told.setdefault(held.partition, {})[held.record.offset] = AcknowledgeType.RENEW
+            acknowledgements.setdefault(held.partition, {})[held.record.offset] = (
+                AcknowledgeType.RENEW
+            )
         try:
-            refusals = await self._send(told, self._epoch, is_renewal=True)
+            refusals = await self._send(acknowledgements, self._epoch, is_renewal=True)
         except BrokerError as error:
             # Brokers before Kafka 4.2 cannot renew locks.
             if error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise
-            refusals = dict.fromkeys(told, error)
+            refusals = dict.fromkeys(acknowledgements, error)
         for held in due:
             if held.partition not in refusals and locks.is_locked(held, now):
                 locks.lock(held, self._worker.now())
@@ -203,7 +207,7 @@ class ShareSession:
         self._has_warned = bool(refusals)
 
     async def _send(
-        self, told: Acknowledgements, epoch: int, *, is_renewal: bool = False
+        self, acknowledgements: Acknowledgements, epoch: int, *, is_renewal: bool = False
     ) -> dict[SharePartition, BrokerError]:
         """Send one ShareAcknowledge request, and return the errors by partition."""
         request = share_acknowledge.ShareAcknowledgeRequest(
@@ -211,14 +215,16 @@ class ShareSession:
             member_id=self._worker.member_id,
             share_session_epoch=epoch,
             is_renew_ack=is_renewal,
-            topics=_acknowledge_topics(told),
+            topics=_acknowledge_topics(acknowledgements),
         )
         answer = await self._ask(request, ShareAcknowledgeResponse, 0)
         if answer.acquisition_lock_timeout_ms > 0:
             self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
-        known = _by_id(told)
+        known = _by_id(acknowledgements)
         return {
-            partition: BrokerError(each.error_code, describe([partition.place]), each.error_message)
+            partition: BrokerError(
+                each.error_code, describe([partition.topic_partition]), each.error_message
+            )
             for topic in answer.responses
             for each in topic.partitions
             if each.error_code and (partition := known.get((topic.topic_id, each.partition_index)))
@@ -233,7 +239,11 @@ class ShareSession:
         cluster = self._cluster
         timeout_s = cluster.config.request_timeout_s + wait_s
         answer = await cluster.ask(
-            self._node_id, request, response, cluster.deadline(timeout_s), patience_s=timeout_s
+            self._node_id,
+            request,
+            response,
+            cluster.deadline(timeout_s),
+            response_timeout_s=timeout_s,
         )
         if answer.error_code:
             where = f"group {request.group_id} at broker {self._node_id}"
@@ -245,7 +255,7 @@ class ShareSession:
         self._in_flight.clear()
         self._worker.answered.set()
 
-    def _lose(self, cause: ClientError) -> None:
+    def _reset(self, cause: ClientError) -> None:
         """Reset the session after an error.
 
         If records are held, also close the connection, which makes the broker release them.
@@ -261,11 +271,11 @@ class ShareSession:
 
 
 def _by_id(partitions: Iterable[SharePartition]) -> dict[tuple[UUID, int], SharePartition]:
-    return {(each.topic_id, each.place.partition): each for each in partitions}
+    return {(each.topic_id, each.topic_partition.partition): each for each in partitions}
 
 
 def _fetch_topics(
-    named: Iterable[SharePartition], told: Acknowledgements
+    named: Iterable[SharePartition], acknowledgements: Acknowledgements
 ) -> list[share_fetch.FetchTopic]:
     topics: dict[UUID, list[share_fetch.FetchPartition]] = {}
     for each in named:
@@ -273,19 +283,21 @@ def _fetch_topics(
             share_fetch.AcknowledgementBatch(
                 first_offset=first, last_offset=last, acknowledge_types=[kind]
             )
-            for first, last, kind in acknowledgement_ranges(told.get(each, {}))
+            for first, last, kind in acknowledgement_ranges(acknowledgements.get(each, {}))
         ]
         topics.setdefault(each.topic_id, []).append(
             share_fetch.FetchPartition(
-                partition_index=each.place.partition, acknowledgement_batches=batches
+                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
             )
         )
     return [share_fetch.FetchTopic(topic_id=key, partitions=each) for key, each in topics.items()]
 
 
-def _acknowledge_topics(told: Acknowledgements) -> list[share_acknowledge.AcknowledgeTopic]:
+def _acknowledge_topics(
+    acknowledgements: Acknowledgements,
+) -> list[share_acknowledge.AcknowledgeTopic]:
     topics: dict[UUID, list[share_acknowledge.AcknowledgePartition]] = {}
-    for each, types in told.items():
+    for each, types in acknowledgements.items():
         batches = [
             share_acknowledge.AcknowledgementBatch(
                 first_offset=first, last_offset=last, acknowledge_types=[kind]
@@ -294,7 +306,7 @@ def _acknowledge_topics(told: Acknowledgements) -> list[share_acknowledge.Acknow
         ]
         topics.setdefault(each.topic_id, []).append(
             share_acknowledge.AcknowledgePartition(
-                partition_index=each.place.partition, acknowledgement_batches=batches
+                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
             )
         )
     return [

@@ -8,13 +8,13 @@ from typing import Final
 
 logger = logging.getLogger(__name__)
 
-_TOLD_AFTER_S: Final = 3.0
+_WARN_AFTER_S: Final = 3.0
 """An operation must fail for this long to be reported, because a leader or coordinator change makes
 requests fail briefly.
 """
 
 
-class Trouble:
+class FailureTracker:
     """Records since when each operation has been failing. `now` returns the time in seconds."""
 
     def __init__(self, group: str, now: Callable[[], float]) -> None:
@@ -31,7 +31,7 @@ class Trouble:
     def note(self, what: str, reason: object) -> None:
         """Record another failure of the operation `what`, a plural noun such as "heartbeats"."""
         now = self._now()
-        if now - self._since.setdefault(what, now) >= _TOLD_AFTER_S:
+        if now - self._since.setdefault(what, now) >= _WARN_AFTER_S:
             if what not in self._lasting:
                 logger.warning("group %s: %s keep failing: %s", self._group, what, reason)
             self._lasting[what] = f"{what} fail: {reason}"

@@ -12,7 +12,7 @@ from minikafka_client.fetched import describe
 from minikafka_client.share.holdings import Holdings, SharePartition
 from minikafka_client.share.membership import ShareMembership
 from minikafka_client.share.settings import ShareSettings
-from minikafka_client.share.trouble import Trouble
+from minikafka_client.share.trouble import FailureTracker
 from minikafka_client.wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
@@ -31,7 +31,7 @@ class Worker:
         """An event that is set after each response to acknowledgements."""
         self.routing_due = Wakeup()
         self.errors = ErrorQueue(self.readable.set)
-        self.trouble = Trouble(settings.group, self.now)
+        self.trouble = FailureTracker(settings.group, self.now)
         self.membership = ShareMembership(cluster, settings, self.trouble, self.routing_due.set)
         self.member_id = self.membership.member_id
         self.asked_count = 0
@@ -83,4 +83,4 @@ class Worker:
 
 
 def _fetches(partition: SharePartition) -> str:
-    return f"fetches of {describe([partition.place])}"
+    return f"fetches of {describe([partition.topic_partition])}"
