@@ -1,14 +1,15 @@
-"""The SDK's admin client against a broker in a process of its own."""
+"""Tests the SDK's admin client against a broker in a separate process.
 
-import asyncio
+Some checks poll, because Apache Kafka's metadata can lag behind a change that it has acknowledged.
+"""
+
 import os
 import signal
-from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import pytest
 from harness.broker import RunningBroker
 from harness.documents import load_examples
+from harness.waiting import eventually
 
 from minikafka_client import (
     EARLIEST,
@@ -18,6 +19,7 @@ from minikafka_client import (
     ConfigOperation,
     ConfigSource,
     Consumer,
+    ErrorCode,
     NewTopic,
     NotConnected,
     Producer,
@@ -26,49 +28,38 @@ from minikafka_client import (
     TopicPartition,
 )
 
-T = TypeVar("T")
 
-
-async def told(question: Callable[[], Awaitable[T]], is_so: Callable[[T], bool]) -> T:
-    """The first answer that is so: Apache Kafka answers from a copy of the metadata that is a
-    moment behind what it has just acknowledged."""
-    async with asyncio.timeout(30):
-        while not is_so(answer := await question()):
-            pass
-    return answer
-
-
-async def test_topics_and_partitions(shared_broker: RunningBroker) -> None:
+async def test_create_extend_and_delete_a_topic(shared_broker: RunningBroker) -> None:
     async with Admin(shared_broker.bootstrap) as admin:
         created = await admin.create_topic(NewTopic("sdk-a1", 3, configs={"retention.ms": "1000"}))
         assert (created.name, created.partitions, created.replication_factor) == ("sdk-a1", 3, 1)
         with pytest.raises(BrokerError) as raised:
             await admin.create_topic(NewTopic("sdk-a1"))
-        assert raised.value.code.name == "TOPIC_ALREADY_EXISTS"
+        assert raised.value.code is ErrorCode.TOPIC_ALREADY_EXISTS
         assert (
             await admin.create_topic(NewTopic("sdk-dry", 2), validate_only=True)
         ).partitions == 2
-        await told(admin.list_topics, lambda topics: "sdk-a1" in topics)
+        await eventually(admin.list_topics, lambda topics: "sdk-a1" in topics)
         assert "sdk-dry" not in await admin.list_topics()
         await admin.create_partitions("sdk-a1", 5)
-        described = await told(
+        described = await eventually(
             lambda: admin.describe_topic("sdk-a1"), lambda topic: len(topic.partitions) == 5
         )
         assert described.topic_id == created.topic_id
         assert [each.leader for each in described.partitions.values()] == [0] * 5
         with pytest.raises(BrokerError) as raised:
             await admin.create_partitions("sdk-a1", 2)
-        assert raised.value.code.name == "INVALID_PARTITIONS"
+        assert raised.value.code is ErrorCode.INVALID_PARTITIONS
         await admin.delete_topic("sdk-a1")
-        await told(admin.list_topics, lambda topics: "sdk-a1" not in topics)
+        await eventually(admin.list_topics, lambda topics: "sdk-a1" not in topics)
         with pytest.raises(BrokerError) as raised:
             await admin.describe_topic("sdk-a1")
-        assert raised.value.code.name == "UNKNOWN_TOPIC_OR_PARTITION"
+        assert raised.value.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         with pytest.raises(BrokerError):
             await admin.delete_topic("sdk-a1")
 
 
-async def test_configs(shared_broker: RunningBroker) -> None:
+async def test_describe_and_alter_configs(shared_broker: RunningBroker) -> None:
     async with Admin(shared_broker.bootstrap) as admin:
         await admin.create_topic(NewTopic("sdk-a2", 1, configs={"retention.ms": "1000"}))
         configs = await admin.describe_configs(ResourceType.TOPIC, "sdk-a2")
@@ -82,7 +73,7 @@ async def test_configs(shared_broker: RunningBroker) -> None:
         }
         await admin.alter_configs(ResourceType.TOPIC, "sdk-a2", changes)
         keys = ["retention.ms", "cleanup.policy", "max.message.bytes"]
-        configs = await told(
+        configs = await eventually(
             lambda: admin.describe_configs(ResourceType.TOPIC, "sdk-a2", keys=keys),
             lambda configs: configs["max.message.bytes"].value == "2000",
         )
@@ -92,35 +83,39 @@ async def test_configs(shared_broker: RunningBroker) -> None:
         assert configs["max.message.bytes"].value == "2000"
         with pytest.raises(BrokerError) as raised:
             await admin.alter_configs(ResourceType.TOPIC, "sdk-a2", {"retention.ms": "soon"})
-        assert raised.value.code.name == "INVALID_CONFIG"
+        assert raised.value.code is ErrorCode.INVALID_CONFIG
         broker = await admin.describe_configs(ResourceType.BROKER, "0", keys=["node.id"])
         assert broker["node.id"].value == "0"
 
 
-async def test_records_offsets_and_cluster(shared_broker: RunningBroker) -> None:
-    place = TopicPartition("sdk-a3", 0)
+async def test_delete_records_list_offsets_and_describe_cluster(
+    shared_broker: RunningBroker,
+) -> None:
+    partition = TopicPartition("sdk-a3", 0)
     async with Admin(shared_broker.bootstrap) as admin, Producer(shared_broker.bootstrap) as p:
         await admin.create_topic(NewTopic("sdk-a3", 1))
         await p.send_many("sdk-a3", [b"x"] * 10)
-        assert await admin.delete_records({place: 4}) == {place: 4}
-        assert (await admin.list_offsets({place: EARLIEST}))[place].offset == 4
-        assert (await admin.list_offsets({place: LATEST}))[place].offset == 10
+        assert await admin.delete_records({partition: 4}) == {partition: 4}
+        assert (await admin.list_offsets({partition: EARLIEST}))[partition].offset == 4
+        assert (await admin.list_offsets({partition: LATEST}))[partition].offset == 10
         with pytest.raises(BrokerError) as raised:
-            await admin.delete_records({place: 11})
-        assert raised.value.code.name == "OFFSET_OUT_OF_RANGE"
+            await admin.delete_records({partition: 11})
+        assert raised.value.code is ErrorCode.OFFSET_OUT_OF_RANGE
         cluster = await admin.describe_cluster()
         assert [(node.node_id, node.port) for node in cluster.nodes] == [(0, shared_broker.port)]
         assert len(cluster.cluster_id) == 22
 
 
-async def test_the_cluster_itself(shared_broker: RunningBroker) -> None:
-    place = TopicPartition("sdk-a5", 0)
+async def test_log_dirs_quorum_features_elections_and_producers(
+    shared_broker: RunningBroker,
+) -> None:
+    partition = TopicPartition("sdk-a5", 0)
     async with Admin(shared_broker.bootstrap) as admin, Producer(shared_broker.bootstrap) as p:
         await admin.create_topic(NewTopic("sdk-a5", 1))
         await p.send_many("sdk-a5", [b"x" * 100] * 10)
         (directory,) = await admin.describe_log_dirs(0)
         assert directory.path == str(shared_broker.log_dir)
-        assert directory.replicas[place].size_bytes > 1000
+        assert directory.replicas[partition].size_bytes > 1000
         assert directory.total_bytes > directory.usable_bytes > 0
         quorum = await admin.describe_quorum()
         assert quorum.leader_id == 0
@@ -133,19 +128,19 @@ async def test_the_cluster_itself(shared_broker: RunningBroker) -> None:
         await admin.update_features({"metadata.version": version.finalized}, validate_only=True)
         with pytest.raises(BrokerError):
             await admin.update_features({"metadata.version": 32_000})
-        assert await admin.elect_leaders([place]) == {}
+        assert await admin.elect_leaders([partition]) == {}
         unknown = TopicPartition("sdk-none", 3)
         assert (await admin.elect_leaders([unknown]))[unknown].name == "UNKNOWN_TOPIC_OR_PARTITION"
         assert await admin.list_partition_reassignments() == {}
-        (producer,) = await admin.describe_producers(place)
+        (producer,) = await admin.describe_producers(partition)
         assert (producer.epoch, producer.last_sequence) == (0, 9)
         assert producer.transaction_start_offset == -1
         with pytest.raises(BrokerError) as raised:
             await admin.unregister_broker(77)
-        assert raised.value.code.name == "BROKER_ID_NOT_REGISTERED"
+        assert raised.value.code is ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
-async def test_quotas_and_resources(shared_broker: RunningBroker) -> None:
+async def test_client_quotas_and_config_resources(shared_broker: RunningBroker) -> None:
     alice: dict[str, str | None] = {"user": "sdk-alice", "client-id": None}
     async with Admin(shared_broker.bootstrap) as admin:
         await admin.alter_client_quotas(
@@ -153,20 +148,20 @@ async def test_quotas_and_resources(shared_broker: RunningBroker) -> None:
         )
         await admin.alter_client_quotas(alice, {"producer_byte_rate": None})
         left = [(alice, {"consumer_byte_rate": 2e6})]
-        await told(lambda: admin.describe_client_quotas(alice), lambda quotas: quotas == left)
+        await eventually(lambda: admin.describe_client_quotas(alice), lambda quotas: quotas == left)
         assert (alice, {"consumer_byte_rate": 2e6}) in await admin.describe_client_quotas()
         with pytest.raises(BrokerError):
             await admin.alter_client_quotas(alice, {"no_such_rate": 1.0})
         await admin.create_topic(NewTopic("sdk-a6", 1))
         wanted = ResourceType.TOPIC, "sdk-a6"
-        await told(
+        await eventually(
             lambda: admin.list_config_resources(ResourceType.TOPIC), lambda known: wanted in known
         )
         assert (ResourceType.BROKER, "0") in await admin.list_config_resources()
 
 
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGSTOP])
-async def test_what_is_raised_when_the_broker_is_gone(
+async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
     own_broker: RunningBroker, sign: signal.Signals
 ) -> None:
     async with Admin(own_broker.bootstrap) as admin:
@@ -181,20 +176,22 @@ async def test_what_is_raised_when_the_broker_is_gone(
                 await call
 
 
-async def test_the_examples_of_the_manual(shared_broker: RunningBroker) -> None:
-    page, place = load_examples("client/admin.md"), TopicPartition("visits", 0)
+async def test_documented_admin_examples_run(shared_broker: RunningBroker) -> None:
+    page, partition = load_examples("client/admin.md"), TopicPartition("visits", 0)
     await page.set_up(shared_broker.bootstrap)
     async with Admin(shared_broker.bootstrap) as admin:
         existing = await admin.create_topic(NewTopic("visits", partitions=5), if_not_exists=True)
         assert (existing.partitions, existing.replication_factor) == (2, 1)
-        await page.move(admin, place, [shared_broker.node_id])
+        await page.move(admin, partition, [shared_broker.node_id])
         with pytest.raises(BrokerError, match="visits-0: INVALID_REPLICA_ASSIGNMENT"):
-            await page.move(admin, place, [77])
+            await page.move(admin, partition, [77])
         for _ in range(2):
             await admin.delete_topic("visits", if_exists=True)
 
 
-async def test_lag(shared_broker: RunningBroker) -> None:
+async def test_group_lag_counts_from_the_commit_or_the_log_start(
+    shared_broker: RunningBroker,
+) -> None:
     bootstrap, name = shared_broker.bootstrap, "lagging"
     committed, truncated, fresh = (TopicPartition(name, number) for number in range(3))
     async with Admin(bootstrap) as admin, Producer(bootstrap) as producer:

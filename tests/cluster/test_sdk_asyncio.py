@@ -1,4 +1,4 @@
-"""The SDK among what applications do with asyncio: cancellations, contexts, threads and forks."""
+"""Tests the SDK with cancellation, context variables, threads and forks."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ import pytest
 from harness.broker import RunningBroker
 from harness.sdk_topics import committed_records, committed_values, new_topic
 from harness.service_stage import Stage, staged
-from harness.waiting import eventually
+from harness.waiting import eventually, wait_until
 
 from minikafka_client import (
     Admin,
@@ -43,7 +43,7 @@ async def stage(shared_broker: RunningBroker) -> AsyncIterator[Stage]:
         yield stage
 
 
-async def for_ever() -> None:
+async def wait_forever() -> None:
     await asyncio.Event().wait()
 
 
@@ -61,7 +61,7 @@ async def failing_task_group() -> None:
 
 async def own_cancellation() -> None:
     asyncio.get_running_loop().call_soon(asyncio.current_task().cancel)
-    await for_ever()
+    await wait_forever()
 
 
 async def own_timeout() -> None:
@@ -73,7 +73,7 @@ async def own_timeout() -> None:
 
 async def swallowed_timeout() -> None:
     with contextlib.suppress(asyncio.CancelledError):
-        await for_ever()
+        await wait_forever()
 
 
 async def pending_cancellation() -> None:
@@ -91,7 +91,7 @@ async def pending_cancellation() -> None:
         (pending_cancellation, b"2", b"OSError", b"away"),
     ],
 )
-async def test_a_handlers_cancellation_is_a_failure_like_others(
+async def test_cancellation_inside_a_handler_counts_as_a_failed_attempt(
     stage: Stage, fail: Any, attempts: bytes, kind: bytes, message: bytes
 ) -> None:
     async def handle(record: ConsumerRecord[bytes, int]) -> None:
@@ -107,7 +107,7 @@ async def test_a_handlers_cancellation_is_a_failure_like_others(
 
 
 @pytest.mark.parametrize("spare_run", [False, True])
-async def test_cancelling_all_tasks_blames_no_record(stage: Stage, spare_run: bool) -> None:
+async def test_cancelling_all_tasks_is_not_a_handler_failure(stage: Stage, spare_run: bool) -> None:
     await stage.fill("ab", block=(1,))
     service = stage.start(retry=Retry(None if spare_run else 1))
     await stage.until_committed(1)
@@ -115,7 +115,7 @@ async def test_cancelling_all_tasks_blames_no_record(stage: Stage, spare_run: bo
     for task in asyncio.all_tasks() - {asyncio.current_task(), running}:
         task.cancel()
     if not spare_run:
-        running.cancel()  # last, so that the handler hears of it first
+        running.cancel()  # Cancel `run` last, so that the handler is cancelled first.
     stage.blocked[1].set()
     with pytest.raises(ClientError if spare_run else asyncio.CancelledError):
         await running
@@ -123,7 +123,7 @@ async def test_cancelling_all_tasks_blames_no_record(stage: Stage, spare_run: bo
     assert await stage.committed() == len(stage.handled)
 
 
-async def test_a_consumer_whose_tasks_are_cancelled_says_so(stage: Stage) -> None:
+async def test_read_raises_after_the_consumers_tasks_are_cancelled(stage: Stage) -> None:
     await stage.fill("")
     async with Consumer(stage.broker.bootstrap, stage.topic) as consumer:
         for task in asyncio.all_tasks() - {asyncio.current_task()}:
@@ -132,7 +132,7 @@ async def test_a_consumer_whose_tasks_are_cancelled_says_so(stage: Stage) -> Non
             await consumer.next_batch(30_000)
 
 
-async def test_a_topic_outlives_a_serializer_that_was_cancelled(stage: Stage) -> None:
+async def test_topic_is_usable_after_its_serializer_was_cancelled(stage: Stage) -> None:
     failures = [asyncio.CancelledError()]
 
     class Flaky(Serializer[str]):
@@ -188,7 +188,7 @@ async def test_a_record_that_waits_for_its_topic_keeps_its_context(stage: Stage)
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="there are no eager tasks")
-async def test_eager_tasks(stage: Stage) -> None:
+async def test_service_runs_with_the_eager_task_factory(stage: Stage) -> None:
     loop = asyncio.get_running_loop()
     if sys.version_info[:2] == (3, 13) and not isinstance(loop, asyncio.BaseEventLoop):
         pytest.skip("uvloop passes eager_start, which the factory of 3.13.0 does not take")
@@ -199,7 +199,7 @@ async def test_eager_tasks(stage: Stage) -> None:
     await stage.until_committed(40)
 
 
-# --- functions that do not run when they are called
+# --- generator functions as hooks
 
 
 def generator(argument: object) -> Any:
@@ -218,7 +218,7 @@ class Agent:
 @pytest.mark.parametrize(
     "function", [generator, async_generator, functools.partial(async_generator), Agent()]
 )
-def test_a_generator_is_refused(function: Any) -> None:
+def test_generator_function_is_rejected_as_a_hook(function: Any) -> None:
     for make in (
         lambda: Service(function, "localhost:1", "t", group="g"),
         lambda: Service(print, "localhost:1", "t", group="g", on_revoked=function),
@@ -234,7 +234,9 @@ async def decorated_generator(record: ConsumerRecord) -> object:
 
 
 @pytest.mark.parametrize("handler", [lambda record: generator(record), decorated_generator])
-async def test_a_hidden_generator_stops_the_service(stage: Stage, handler: Any) -> None:
+async def test_handler_that_returns_a_generator_stops_the_service(
+    stage: Stage, handler: Any
+) -> None:
     await stage.fill("ab")
     stage.start(handler, retry=Retry(1), dead_letter_topic=f"{stage.topic}.dead")
     with pytest.raises(ConfigError, match="yield"):
@@ -261,13 +263,13 @@ async def test_the_loop_runs_between_slow_plain_handlers(stage: Stage) -> None:
         if record.key == b"z":
             return all_read.set()
         events.append("call")
-        asyncio.get_running_loop().call_soon(events.append, "turn")
+        asyncio.get_running_loop().call_soon(events.append, "iteration")
         return time.sleep(0.03)
 
     await stage.fill("abcd" * 3 + "z")
     stage.start(handle)
     await stage.until_committed(13)
-    assert events == ["call", "turn"] * 8
+    assert events == ["call", "iteration"] * 8
 
 
 # --- threads and forks
@@ -283,9 +285,7 @@ async def test_health_and_stop_from_a_thread_while_the_loop_is_blocked(stage: St
     def probe() -> None:
         blocking.wait(30)
         try:
-            while (problem := service.health().problem) is None:
-                released.wait(0.01)
-            problems.append(problem)
+            problems.append(wait_until(lambda: service.health().problem))
             service.stop()
         finally:
             released.set()
@@ -298,7 +298,7 @@ async def test_health_and_stop_from_a_thread_while_the_loop_is_blocked(stage: St
     assert await stage.committed() == 1
 
 
-async def test_a_thread_learns_that_other_code_blocks_the_loop(stage: Stage) -> None:
+async def test_health_from_a_thread_reports_a_blocked_event_loop(stage: Stage) -> None:
     await stage.fill("")
     service = stage.start(stuck_after_ms=100)
     await eventually(lambda: service.health().healthy)
@@ -308,7 +308,7 @@ async def test_a_thread_learns_that_other_code_blocks_the_loop(stage: Stage) -> 
     assert service.health().healthy
 
 
-async def test_a_thread_may_ask_a_busy_service(stage: Stage) -> None:
+async def test_health_and_metrics_are_thread_safe_under_load(stage: Stage) -> None:
     done = threading.Event()
 
     def probe() -> None:
@@ -342,7 +342,7 @@ async def test_a_thread_commits_and_stops_a_consumer(stage: Stage) -> None:
             reader.stop()
 
         await reader.next_batch(30_000)
-        loop.set_debug(True)  # which raises for a call from the wrong thread
+        loop.set_debug(True)  # Debug mode raises for a call from the wrong thread.
         assert await asyncio.gather(reader.next_batch(), asyncio.to_thread(finish)) == [None, None]
     assert await stage.committed() == 1
 
@@ -390,7 +390,9 @@ async def test_a_forked_worker_cannot_send_and_can_be_terminated(stage: Stage) -
 
 
 @pytest.mark.parametrize("in_a_task", [False, True])
-async def test_a_refused_transaction_repeats_no_output(stage: Stage, in_a_task: bool) -> None:
+async def test_rejected_second_transaction_duplicates_no_output(
+    stage: Stage, in_a_task: bool
+) -> None:
     async def nested() -> None:
         with pytest.raises(Timeout if in_a_task else TransactionStateError):
             async with producer.transaction(consumer, timeout_ms=10):
@@ -413,6 +415,6 @@ async def test_a_refused_transaction_repeats_no_output(stage: Stage, in_a_task: 
                 aborts.append(error.retriable)
             else:
                 committed += batch.values()
-    await stage.until_committed(3)  # the markers follow the commit
+    await stage.until_committed(3)  # The transaction markers are written after the commit returns.
     assert await committed_values(stage.broker, output) == [b"0", b"1", b"2"]
     assert aborts == [True] * in_a_task

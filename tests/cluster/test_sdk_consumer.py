@@ -1,4 +1,4 @@
-"""The SDK's consumer against a broker in a process of its own."""
+"""Tests the SDK's consumer against a broker in a separate process."""
 
 import asyncio
 import os
@@ -42,7 +42,7 @@ async def take(consumer: Consumer, count: int) -> list[ConsumerRecord]:
     return found
 
 
-async def test_records_come_in_order_with_all_they_have(shared_broker: RunningBroker) -> None:
+async def test_records_arrive_in_order_with_all_fields(shared_broker: RunningBroker) -> None:
     async with Producer(shared_broker.bootstrap) as producer:
         await producer.send("sdk-c1", b"v", key=b"k", headers={"h": b"x"}, timestamp_ms=5)
         await producer.send("sdk-c1", None, key=b"k", timestamp_ms=6)
@@ -56,7 +56,9 @@ async def test_records_come_in_order_with_all_they_have(shared_broker: RunningBr
     assert [record.offset for record in found] == list(range(5002))
 
 
-async def test_batches_decode_what_is_asked_for(shared_broker: RunningBroker) -> None:
+async def test_batch_values_and_records_start_at_the_assigned_offset(
+    shared_broker: RunningBroker,
+) -> None:
     await fill(shared_broker, "sdk-c2", 1000)
     values: list[bytes | None] = []
     async with Consumer(shared_broker.bootstrap) as consumer:
@@ -74,34 +76,34 @@ async def test_batches_decode_what_is_asked_for(shared_broker: RunningBroker) ->
 
 async def test_seek_pause_and_offsets(shared_broker: RunningBroker) -> None:
     await fill(shared_broker, "sdk-c3", 100)
-    place = TopicPartition("sdk-c3", 0)
+    partition = TopicPartition("sdk-c3", 0)
     async with Consumer(shared_broker.bootstrap, "sdk-c3", start="earliest") as consumer:
-        assert consumer.assignment == [place]
+        assert consumer.assignment == [partition]
         assert (await take(consumer, 10))[-1].offset == 9
-        assert await consumer.position(place) == 10
-        assert consumer.lag(place) == 90
-        consumer.seek(place, 50)
+        assert await consumer.position(partition) == 10
+        assert consumer.lag(partition) == 90
+        consumer.seek(partition, 50)
         assert [record.offset for record in await take(consumer, 2)] == [50, 51]
-        consumer.pause(place)
+        consumer.pause(partition)
         assert await consumer.next_batch(100) is None
         consumer.resume()
         assert (await take(consumer, 1))[0].offset == 52
         consumer.seek_to_start()
         assert (await take(consumer, 1))[0].offset == 0
         consumer.seek_to_end()
-        assert await consumer.position(place) == 100
-        assert await consumer.beginning_offsets([place]) == {place: 0}
-        assert await consumer.end_offsets([place]) == {place: 100}
-        found = await consumer.offsets_for_times({place: 1030})
-        assert (found[place].offset, found[place].timestamp_ms) == (30, 1030)
-        assert (await consumer.offsets_for_times({place: 10**12}))[place].offset == -1
+        assert await consumer.position(partition) == 100
+        assert await consumer.beginning_offsets([partition]) == {partition: 0}
+        assert await consumer.end_offsets([partition]) == {partition: 100}
+        found = await consumer.offsets_for_times({partition: 1030})
+        assert (found[partition].offset, found[partition].timestamp_ms) == (30, 1030)
+        assert (await consumer.offsets_for_times({partition: 10**12}))[partition].offset == -1
         with pytest.raises(ConfigError):
             consumer.seek(("sdk-c3", 1), 0)
     with pytest.raises(Closed):
         await consumer.next_batch()
 
 
-async def test_a_topic_grows(shared_broker: RunningBroker) -> None:
+async def test_new_partition_is_consumed(shared_broker: RunningBroker) -> None:
     async with (
         Admin(shared_broker.bootstrap) as admin,
         Producer(shared_broker.bootstrap) as early,
@@ -118,8 +120,8 @@ async def test_a_topic_grows(shared_broker: RunningBroker) -> None:
             assert (await take(consumer, 1))[0].value == b"new"
 
 
-async def test_reading_ends_when_nothing_comes(shared_broker: RunningBroker) -> None:
-    """What is there is waited for patiently: a seek waits for the fetch that is under way."""
+async def test_iteration_ends_after_its_timeout(shared_broker: RunningBroker) -> None:
+    """Existing records get a long timeout, because a seek must wait for the fetch in flight."""
     await fill(shared_broker, "sdk-ends", 5)
     async with Consumer(shared_broker.bootstrap, "sdk-ends", start="earliest") as consumer:
         assert len(await take(consumer, 5)) == 5
@@ -133,18 +135,18 @@ async def test_reading_ends_when_nothing_comes(shared_broker: RunningBroker) -> 
         assert await consumer.next_batch(50) is None
 
 
-async def test_out_of_range(shared_broker: RunningBroker) -> None:
+async def test_out_of_range_offset_raises_or_resets(shared_broker: RunningBroker) -> None:
     await fill(shared_broker, "sdk-c4", 10)
-    place = TopicPartition("sdk-c4", 0)
+    partition = TopicPartition("sdk-c4", 0)
     async with Consumer(shared_broker.bootstrap, on_out_of_range="error") as consumer:
-        consumer.assign({place: 1000})
+        consumer.assign({partition: 1000})
         with pytest.raises(OffsetOutOfRange):
             await consumer.next_batch(10_000)
-        consumer.seek(place, 8)
+        consumer.seek(partition, 8)
         consumer.resume()
         assert [record.offset for record in await take(consumer, 2)] == [8, 9]
     async with Consumer(shared_broker.bootstrap, start="earliest") as consumer:
-        consumer.assign({place: 1000})
+        consumer.assign({partition: 1000})
         assert (await take(consumer, 1))[0].offset == 0
 
 
@@ -160,7 +162,7 @@ async def test_new_records_arrive_while_waiting(shared_broker: RunningBroker) ->
         assert [record.value for record in await waiting] == [b"a", b"b", b"c"]
 
 
-async def test_many_partitions_and_a_restart(own_broker: RunningBroker) -> None:
+async def test_partitions_stay_in_order_across_a_broker_restart(own_broker: RunningBroker) -> None:
     with own_broker.connect() as wire:
         wire.create_topic("sdk-c6", 6)
     seen: dict[int, list[int]] = {}
@@ -181,7 +183,9 @@ async def test_many_partitions_and_a_restart(own_broker: RunningBroker) -> None:
     assert seen == {partition: list(range(partition, 1200, 6)) for partition in range(6)}
 
 
-async def test_read_committed(shared_broker: RunningBroker) -> None:
+async def test_read_committed_returns_non_transactional_records(
+    shared_broker: RunningBroker,
+) -> None:
     await fill(shared_broker, "sdk-c7", 3)
     async with Consumer(
         shared_broker.bootstrap, "sdk-c7", start="earliest", isolation_level="read_committed"
@@ -189,7 +193,7 @@ async def test_read_committed(shared_broker: RunningBroker) -> None:
         assert [record.offset for record in await take(consumer, 3)] == [0, 1, 2]
 
 
-async def test_a_damaged_batch_is_told(own_broker: RunningBroker) -> None:
+async def test_damaged_batch_raises_corrupt_data(own_broker: RunningBroker) -> None:
     await fill(own_broker, "sdk-c8", 3)
     own_broker.kill()
     (segment,) = (own_broker.log_dir / "sdk-c8-0").glob("*.log")
@@ -199,7 +203,7 @@ async def test_a_damaged_batch_is_told(own_broker: RunningBroker) -> None:
     bad[-3] ^= 1
     segment.write_bytes(data + good + bad)
     (own_broker.log_dir / ".kafka_cleanshutdown").write_text('{"version":0,"brokerEpoch":1}')
-    # Recovery would cut the batch off; with the clean marker it is found when it is read.
+    # Recovery would truncate the batch. With the clean shutdown marker, the consumer fetches it.
     own_broker.start()
     async with Consumer(own_broker.bootstrap, "sdk-c8", start="earliest") as consumer:
         end = (await consumer.end_offsets([("sdk-c8", 0)]))[TopicPartition("sdk-c8", 0)]
@@ -211,7 +215,7 @@ async def test_a_damaged_batch_is_told(own_broker: RunningBroker) -> None:
 
 
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGSTOP])
-async def test_what_is_raised_when_the_broker_is_gone(
+async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
     own_broker: RunningBroker, sign: signal.Signals
 ) -> None:
     await fill(own_broker, "sdk-c9", 3)

@@ -1,4 +1,4 @@
-"""Whatever a service could read can become a dead letter, with its trace."""
+"""Any record that a service can read can be written as a dead letter, with its trace context."""
 
 import random
 from collections.abc import AsyncIterator
@@ -55,7 +55,7 @@ async def dead_letter(stage: Stage, configs: dict[str, str], **options: Any) -> 
         pytest.param(None, NOISE[72:], 0, id="no byte to spare"),
     ],
 )
-async def test_what_fitted_its_topic_fits(
+async def test_record_that_fitted_its_topic_fits_the_dead_letter_topic(
     stage: Stage, compression: Any, value: bytes, header_count: int
 ) -> None:
     async with Producer(stage.broker.bootstrap, compression=compression) as producer:
@@ -65,7 +65,9 @@ async def test_what_fitted_its_topic_fits(
 
 
 @pytest.mark.parametrize(("of_topic", "of_request"), [(2000, None), (LIMIT_BYTES, 2000)])
-async def test_a_record_is_never_cut(stage: Stage, of_topic: int, of_request: int | None) -> None:
+async def test_oversized_dead_letter_fails_instead_of_being_truncated(
+    stage: Stage, of_topic: int, of_request: int | None
+) -> None:
     async with Producer(stage.broker.bootstrap) as producer:
         await producer.send(stage.topic, NOISE[:5000])
     dead = await new_topic(stage.broker, configs={"max.message.bytes": str(of_topic)})
@@ -75,7 +77,7 @@ async def test_a_record_is_never_cut(stage: Stage, of_topic: int, of_request: in
     assert await stage.committed() == 0
 
 
-async def test_a_compacted_topic_takes_a_record_without_a_key(stage: Stage) -> None:
+async def test_keyless_dead_letter_gets_a_key_in_a_compacted_topic(stage: Stage) -> None:
     async with Producer(stage.broker.bootstrap) as producer:
         await producer.send(stage.topic, b"x")
     letter = await dead_letter(stage, {"cleanup.policy": "compact"})
@@ -88,7 +90,7 @@ async def test_a_dead_letter_keeps_its_trace_context(stage: Stage, tracer: Any) 
     async with Producer(stage.broker.bootstrap, tracer=producing) as producer:
         with producing.trace(TRACE):
             await producer.send(stage.topic, b"x")
-    with producing.trace():  # the service itself runs in another trace
+    with producing.trace():  # The service itself runs in another trace.
         letter = await dead_letter(stage, {}, tracer=tracer)
     assert TraceContext.from_headers(letter.headers) == TRACE
 

@@ -1,4 +1,4 @@
-"""The examples of docs/client.md and of the pages on producing, transactions and services run."""
+"""Runs the examples in docs/client.md and in the pages on producing, transactions and services."""
 
 import asyncio
 import signal
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.own_broker
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
-    """Not the shared one, because the examples have common topic names."""
+    """A separate broker, because the examples' topic names could collide on the shared one."""
     settings = {"transaction.state.log.num.partitions": "1"}
     with RunningBroker(tmp_path_factory.mktemp("document"), settings) as running:
         yield running
@@ -29,7 +29,7 @@ async def first_value(broker: RunningBroker, topic: str) -> bytes | None:
         return (await consumer.next_batch(30_000)).values()[0]
 
 
-async def test_a_service_from_zero(broker: RunningBroker) -> None:
+async def test_introductory_service_example(broker: RunningBroker) -> None:
     service = asyncio.create_task(load_examples("client.md").main(broker.bootstrap))
     async with Producer(broker.bootstrap) as producer:
         await producer.send_many("orders", [b"no JSON", b'{"price": 5, "quantity": 3}'])
@@ -40,7 +40,7 @@ async def test_a_service_from_zero(broker: RunningBroker) -> None:
     await service
 
 
-async def test_producing(broker: RunningBroker) -> None:
+async def test_producing_examples(broker: RunningBroker) -> None:
     page = load_examples("client/producing.md")
     await page.produce(broker.bootstrap)
     assert len(await committed_values(broker, "clicks")) == 1002
@@ -51,7 +51,7 @@ async def test_producing(broker: RunningBroker) -> None:
     assert await committed_values(broker, "lines") == [b"a", b"b"]
 
 
-async def test_transactions(broker: RunningBroker) -> None:
+async def test_transaction_examples(broker: RunningBroker) -> None:
     page = load_examples("client/transactions.md")
     await page.transfer(broker.bootstrap)
     audit = asyncio.create_task(page.audit(broker.bootstrap))
@@ -61,7 +61,7 @@ async def test_transactions(broker: RunningBroker) -> None:
         await audit
 
 
-async def test_services(broker: RunningBroker, capsys: pytest.CaptureFixture[str]) -> None:
+async def test_service_examples(broker: RunningBroker, capsys: pytest.CaptureFixture[str]) -> None:
     page = load_examples("client/services.md")
     async with Producer(broker.bootstrap) as producer:
         producer.post("parcels", b"books")

@@ -1,4 +1,4 @@
-"""Groups of the SDK's consumers: sharing, leaving, dying, commits that outlive members."""
+"""Tests consumer groups: sharing partitions, leaving, coordinator failures and commits."""
 
 import asyncio
 from contextlib import AsyncExitStack, aclosing
@@ -8,6 +8,7 @@ import pytest
 from harness.broker import RunningBroker
 from harness.group_member import CONSUMER_PROTOCOL, GroupMember, settled
 from harness.peer import Peer
+from harness.waiting import eventually
 
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from minikafka_client import (
@@ -15,6 +16,7 @@ from minikafka_client import (
     BrokerError,
     ConfigError,
     Consumer,
+    ErrorCode,
     NewTopic,
     Producer,
     TopicPartition,
@@ -39,16 +41,14 @@ async def prepare(broker: RunningBroker, topic: str, partitions: int, records: i
 
 async def until_shared(consumers: list[Consumer], partitions: int) -> list[set[int]]:
     """Wait until every partition has one owner and the shares are nearly equal."""
-    async with asyncio.timeout(20):
-        while True:
-            shares = [{place.partition for place in each.assignment} for each in consumers]
-            sizes = [len(share) for share in shares]
-            if (
-                sum(sizes) == partitions == len(set().union(*shares))
-                and max(sizes) - min(sizes) < 2
-            ):
-                return shares
-            await asyncio.sleep(0.01)
+
+    def is_balanced(shares: list[set[int]]) -> bool:
+        sizes = [len(share) for share in shares]
+        return sum(sizes) == partitions == len(set().union(*shares)) and max(sizes) - min(sizes) < 2
+
+    return await eventually(
+        lambda: [{partition for _, partition in each.assignment} for each in consumers], is_balanced
+    )
 
 
 async def take(consumer: Consumer, count: int) -> list[int]:
@@ -62,7 +62,7 @@ async def take(consumer: Consumer, count: int) -> list[int]:
 
 
 def stored_epochs(broker: RunningBroker, group: str) -> list[int]:
-    """Of the leaders that wrote what lies before the group's offsets."""
+    """Return the leader epochs that are stored with the group's committed offsets."""
     asked = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
     with Peer(broker.host, broker.port) as peer:
         (found,) = peer.call(asked, 8).groups
@@ -70,7 +70,7 @@ def stored_epochs(broker: RunningBroker, group: str) -> list[int]:
 
 
 @pytest.mark.parametrize("assignor", ["range", "roundrobin", "sticky", "cooperative-sticky"])
-async def test_members_share_leave_and_come_back(
+async def test_partitions_are_rebalanced_as_members_join_and_leave(
     shared_broker: RunningBroker, assignor: str
 ) -> None:
     topic = f"sdk-g-{assignor}"
@@ -96,37 +96,39 @@ async def test_members_share_leave_and_come_back(
         await until_shared([first, third], 6)
 
 
-async def test_commits_outlive_members(shared_broker: RunningBroker) -> None:
+async def test_next_member_resumes_from_the_committed_offset(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-commit", 1, 100)
-    place = TopicPartition("sdk-g-commit", 0)
+    partition = TopicPartition("sdk-g-commit", 0)
     arguments = (shared_broker.bootstrap, "sdk-g-commit")
     async with Consumer(*arguments, group="sdk-g-c", auto_commit_ms=None, **FAST) as consumer:
         assert await take(consumer, 10) == list(range(10))
         await consumer.commit()
-        assert await consumer.committed([place]) == {place: 10}
+        assert await consumer.committed([partition]) == {partition: 10}
         assert stored_epochs(shared_broker, "sdk-g-c") == [0]
-        assert await take(consumer, 5) == list(range(10, 15))  # never committed
+        assert await take(consumer, 5) == list(range(10, 15))  # These records are never committed.
     async with Consumer(*arguments, group="sdk-g-c", **FAST) as consumer:
         assert await take(consumer, 10) == list(range(10, 20))
-        # The last one taken may not be done with: nobody has asked for the next.
+        # The last record is not finished, because the task has not read again.
     async with Consumer(*arguments, group="sdk-g-c", **FAST) as consumer:
-        assert await consumer.committed([place]) == {place: 19}
-        await consumer.commit({place: 42})
-        assert stored_epochs(shared_broker, "sdk-g-c") == [-1], "it has not been there"
+        assert await consumer.committed([partition]) == {partition: 19}
+        await consumer.commit({partition: 42})
+        assert stored_epochs(shared_broker, "sdk-g-c") == [-1], (
+            "no record before this offset was read"
+        )
     async with Consumer(*arguments, group="sdk-g-c", **FAST) as consumer:
         assert await take(consumer, 1) == [42]
 
 
 async def test_hooks_are_awaited_and_nothing_is_lost(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-hooks", 4, 400)
-    told: list[tuple[str, int]] = []
+    hook_calls: list[tuple[str, int]] = []
 
-    async def assigned(places: list[TopicPartition]) -> None:
-        told.append(("assigned", len(places)))
+    async def assigned(partitions: list[TopicPartition]) -> None:
+        hook_calls.append(("assigned", len(partitions)))
 
-    async def revoked(places: list[TopicPartition]) -> None:
+    async def revoked(partitions: list[TopicPartition]) -> None:
         await asyncio.sleep(0.01)
-        told.append(("revoked", len(places)))
+        hook_calls.append(("revoked", len(partitions)))
 
     seen: list[int] = []
     async with Consumer(
@@ -142,25 +144,25 @@ async def test_hooks_are_awaited_and_nothing_is_lost(shared_broker: RunningBroke
             shared_broker.bootstrap, "sdk-g-hooks", group="sdk-g-hooks", **FAST
         ) as second:
             await until_shared([first, second], 4)
-            assert told[:2] == [("assigned", 4), ("revoked", 2)]
+            assert hook_calls[:2] == [("assigned", 4), ("revoked", 2)]
         await until_shared([first], 4)
         while len(set(seen)) < 400:
             seen += await take(first, 1)
     assert sorted(set(seen)) == list(range(400))
-    assert told[-1] == ("revoked", 4)
+    assert hook_calls[-1] == ("revoked", 4)
 
 
-async def test_a_group_that_cannot_be_is_told(shared_broker: RunningBroker) -> None:
+async def test_invalid_session_timeout_is_raised_by_a_read(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-bad", 1, 1)
     async with Consumer(
         shared_broker.bootstrap, "sdk-g-bad", group="sdk-g-bad", session_timeout_ms=1
     ) as consumer:
         with pytest.raises(BrokerError) as raised:
             await consumer.next_batch(10_000)
-        assert raised.value.code.name == "INVALID_SESSION_TIMEOUT"
+        assert raised.value.code is ErrorCode.INVALID_SESSION_TIMEOUT
 
 
-async def test_the_coordinator_is_killed_and_comes_back(own_broker: RunningBroker) -> None:
+async def test_member_continues_after_the_coordinator_restarts(own_broker: RunningBroker) -> None:
     await prepare(own_broker, "sdk-g-killed", 2, 100)
     async with Consumer(
         own_broker.bootstrap, "sdk-g-killed", group="sdk-g-killed", **FAST
@@ -180,7 +182,7 @@ async def test_the_coordinator_is_killed_and_comes_back(own_broker: RunningBroke
 
 async def test_groups_are_administered(shared_broker: RunningBroker) -> None:
     topic = group = "sdk-g-admin"
-    place = TopicPartition(topic, 0)
+    partition = TopicPartition(topic, 0)
     await prepare(shared_broker, topic, 2, 10)
     async with Admin(shared_broker.bootstrap) as admin:
         async with Consumer(shared_broker.bootstrap, topic, group=group, **FAST) as consumer:
@@ -194,17 +196,17 @@ async def test_groups_are_administered(shared_broker: RunningBroker) -> None:
             assert listed[group].protocol_type == "consumer"
             with pytest.raises(BrokerError) as raised:
                 await admin.delete_group(group)
-            assert raised.value.code.name == "NON_EMPTY_GROUP"
-        assert await admin.list_group_offsets(group) == {place: 5, TopicPartition(topic, 1): 5}
-        await admin.alter_group_offsets(group, {place: 2})
-        assert await admin.list_group_offsets(group, [place]) == {place: 2}
-        await admin.delete_group_offsets(group, [place])
-        assert await admin.list_group_offsets(group, [place]) == {}
+            assert raised.value.code is ErrorCode.NON_EMPTY_GROUP
+        assert await admin.list_group_offsets(group) == {partition: 5, TopicPartition(topic, 1): 5}
+        await admin.alter_group_offsets(group, {partition: 2})
+        assert await admin.list_group_offsets(group, [partition]) == {partition: 2}
+        await admin.delete_group_offsets(group, [partition])
+        assert await admin.list_group_offsets(group, [partition]) == {}
         await admin.delete_group(group)
         assert group not in {each.group_id for each in await admin.list_groups()}
         with pytest.raises(BrokerError) as raised:
             await admin.delete_group(group)
-        assert raised.value.code.name == "GROUP_ID_NOT_FOUND"
+        assert raised.value.code is ErrorCode.GROUP_ID_NOT_FOUND
 
 
 async def test_groups_of_either_protocol_are_described(shared_broker: RunningBroker) -> None:
@@ -223,32 +225,33 @@ async def test_groups_of_either_protocol_are_described(shared_broker: RunningBro
     assert found.members[0].assignment == [(topic, 0), (topic, 1)]
 
 
-async def test_partitions_by_hand_and_offsets_of_the_group(shared_broker: RunningBroker) -> None:
+async def test_manual_assignment_uses_the_groups_offsets(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-hand", 2, 20)
-    places = [TopicPartition("sdk-g-hand", 0), TopicPartition("sdk-g-hand", 1)]
+    partitions = [TopicPartition("sdk-g-hand", 0), TopicPartition("sdk-g-hand", 1)]
     async with Consumer(shared_broker.bootstrap, group="sdk-g-hand", start="earliest") as consumer:
-        consumer.assign(places[:1])
+        consumer.assign(partitions[:1])
         assert await take(consumer, 4) == [0, 2, 4, 6]
         await consumer.commit()
-        assert await take(consumer, 3) == [8, 10, 12]  # two of them are committed at close
+        # Two of these records are committed at close.
+        assert await take(consumer, 3) == [8, 10, 12]
     async with Consumer(shared_broker.bootstrap, group="sdk-g-hand", start="earliest") as consumer:
-        consumer.assign(places)
-        assert [await consumer.position(place) for place in places] == [6, 0]
-        consumer.assign({places[0]: 9})
+        consumer.assign(partitions)
+        assert [await consumer.position(partition) for partition in partitions] == [6, 0]
+        consumer.assign({partitions[0]: 9})
         assert await take(consumer, 1) == [18]
     async with Consumer(
         shared_broker.bootstrap, "sdk-g-hand", group="sdk-g-members", **FAST
     ) as consumer:
         with pytest.raises(ConfigError):
-            consumer.assign(places)
+            consumer.assign(partitions)
 
 
-async def test_the_hook_may_commit_even_at_close(shared_broker: RunningBroker) -> None:
+async def test_on_revoked_can_commit_during_close(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-last", 1, 10)
     arguments = (shared_broker.bootstrap, "sdk-g-last")
 
-    async def revoked(places: list[TopicPartition]) -> None:
-        await consumer.commit(dict.fromkeys(places, 7))
+    async def revoked(partitions: list[TopicPartition]) -> None:
+        await consumer.commit(dict.fromkeys(partitions, 7))
 
     async with Consumer(
         *arguments, group="sdk-g-last", auto_commit_ms=None, on_revoked=revoked, **FAST
@@ -258,10 +261,10 @@ async def test_the_hook_may_commit_even_at_close(shared_broker: RunningBroker) -
         assert await admin.list_group_offsets("sdk-g-last") == {TopicPartition("sdk-g-last", 0): 7}
 
 
-async def test_a_failing_hook_is_told(shared_broker: RunningBroker) -> None:
+async def test_hook_exception_is_raised_by_a_read(shared_broker: RunningBroker) -> None:
     await prepare(shared_broker, "sdk-g-hook", 1, 10)
 
-    async def assigned(places: list[TopicPartition]) -> None:
+    async def assigned(partitions: list[TopicPartition]) -> None:
         raise LookupError("no table for it")
 
     async with Consumer(

@@ -1,4 +1,4 @@
-"""Every row of docs/migrating.md, and the constructor calls of other clients."""
+"""Checks every table row in docs/migrating.md, and constructor calls written for other clients."""
 
 import inspect
 import re
@@ -58,7 +58,7 @@ def test_an_option_is_translated(row: list[str]) -> None:
 @pytest.mark.parametrize(
     "row", table_rows(PAGE, "Options that are refused"), ids=lambda row: row[-1]
 )
-def test_a_refusal_names_what_to_use(row: list[str]) -> None:
+def test_unsupported_option_error_names_the_alternative(row: list[str]) -> None:
     role, *names, instead = row
     assert_they_have(role, names)
     for client in OURS[role]:
@@ -89,7 +89,7 @@ async def test_the_calls_run_in_the_order_of_the_table(shared_broker: RunningBro
     assert results["list_consumer_group_offsets"] == {tp: 2}
 
 
-async def test_their_constructor_calls_work(shared_broker: RunningBroker) -> None:
+async def test_constructor_calls_of_other_clients_work(shared_broker: RunningBroker) -> None:
     bootstrap, name = shared_broker.bootstrap, "their-names"
     properties = {"bootstrap.servers": bootstrap, "acks": "1", "compression.type": "none"}
     async with Producer(properties) as producer:
@@ -127,6 +127,8 @@ async def test_their_constructor_calls_work(shared_broker: RunningBroker) -> Non
         (Admin, {"request_timeout_ms": None}, "must be a number"),
     ],
 )
-def test_a_mistake_is_explained(client: Any, options: dict[str, Any], text: str) -> None:
+def test_invalid_option_error_explains_the_mistake(
+    client: Any, options: dict[str, Any], text: str
+) -> None:
     with pytest.raises(ConfigError, match=text):
         client(NEVER_CONNECTED, **options)

@@ -1,4 +1,4 @@
-"""Metrics and trace context of clients that talk to a broker."""
+"""Tests the metrics and the tracing of the SDK's clients."""
 
 import multiprocessing
 import re
@@ -32,7 +32,9 @@ async def first_record(broker: RunningBroker, topic: str) -> ConsumerRecord:
         return await anext(consumer.records(30_000))
 
 
-async def test_the_metrics_count_and_are_those_of_the_manual(shared_broker: RunningBroker) -> None:
+async def test_metrics_have_the_right_values_and_the_documented_names(
+    shared_broker: RunningBroker,
+) -> None:
     bootstrap, name = shared_broker.bootstrap, "measured"
     async with Producer(bootstrap, transactional_id=name) as producer, producer.transaction():
         await producer.send_many(name, [bytes(1000)] * 10)
@@ -74,7 +76,7 @@ async def test_a_trace_passes_through_a_service(shared_broker: RunningBroker) ->
     "header",
     [None, b"\xff", TRACEPARENT.replace(b"a", b"0"), b"ff" + TRACEPARENT[2:], TRACEPARENT + b"-x"],
 )
-def test_an_invalid_traceparent_is_no_context(header: bytes | None) -> None:
+def test_invalid_traceparent_is_ignored(header: bytes | None) -> None:
     assert TraceContext.from_headers([("traceparent", header)]) is None
 
 
@@ -138,7 +140,7 @@ async def test_spans_follow_the_conventions_for_kafka(shared_broker: RunningBrok
     assert linked == [sent.context.span_id, ambient.get_span_context().span_id]
 
 
-async def test_a_send_span_tells_the_outcome(shared_broker: RunningBroker) -> None:
+async def test_send_span_records_the_outcome(shared_broker: RunningBroker) -> None:
     (tracer, _, exporter), topic = traced(), await new_topic(shared_broker)
     async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:
         await producer.send_many(topic, [b"x"] * 3)
@@ -147,8 +149,8 @@ async def test_a_send_span_tells_the_outcome(shared_broker: RunningBroker) -> No
         with pytest.raises(BrokerError):
             await producer.send(topic, bytes(2 << 20), key=b"\xff")
     spans = exporter.get_finished_spans()
-    told = ("messaging.batch.message_count", "error.type", "messaging.kafka.message.key")
-    assert [(*map(span.attributes.get, told), span.status.is_ok) for span in spans] == [
+    attributes = ("messaging.batch.message_count", "error.type", "messaging.kafka.message.key")
+    assert [(*map(span.attributes.get, attributes), span.status.is_ok) for span in spans] == [
         (3, None, None, True),
         (None, "TypeError", None, False),
         (None, "MESSAGE_TOO_LARGE", None, False),
@@ -165,7 +167,9 @@ async def test_a_send_span_tells_the_outcome(shared_broker: RunningBroker) -> No
         ([b" , "], ""),
     ],
 )
-def test_tracestate(states: list[bytes | None], passed_on: str) -> None:
+def test_only_valid_tracestate_members_are_passed_on(
+    states: list[bytes | None], passed_on: str
+) -> None:
     headers = [("traceparent", TRACEPARENT), *(("TraceState", state) for state in states)]
     assert TraceContext.from_headers(headers).state == passed_on
 
@@ -193,7 +197,7 @@ def test_a_trace_context_has_four_fields_whatever_its_flags() -> None:
     assert context._replace(sampled=False).to_headers()["traceparent"].endswith("-02")
 
 
-async def test_a_tracer_that_wraps_another_is_not_passed_over(shared_broker: RunningBroker) -> None:
+async def test_inject_of_a_wrapping_tracer_is_not_bypassed(shared_broker: RunningBroker) -> None:
     class WithTenant:
         def __getattr__(self, name: str) -> object:
             return getattr(inner, name)
@@ -213,7 +217,7 @@ async def test_a_tracer_that_wraps_another_is_not_passed_over(shared_broker: Run
     }
 
 
-async def test_a_new_trace_takes_nothing_of_a_forwarded_one(shared_broker: RunningBroker) -> None:
+async def test_new_trace_replaces_forwarded_trace_headers(shared_broker: RunningBroker) -> None:
     tracer, topic = W3CTracer(), await new_topic(shared_broker)
     async with Producer(shared_broker.bootstrap, tracer=tracer) as producer:
         with tracer.trace() as context:
@@ -223,7 +227,7 @@ async def test_a_new_trace_takes_nothing_of_a_forwarded_one(shared_broker: Runni
 
 
 @pytest.mark.filterwarnings("ignore:.*use of fork.*:DeprecationWarning")
-def test_a_forked_process_has_trace_ids_of_its_own() -> None:
+def test_forked_process_generates_different_trace_ids() -> None:
     tracer, fork = W3CTracer(), multiprocessing.get_context("fork")
     ids = fork.SimpleQueue()
 
@@ -240,7 +244,9 @@ def test_a_forked_process_has_trace_ids_of_its_own() -> None:
     ids.close()
 
 
-async def test_a_subclass_keeps_its_own_count(shared_broker: RunningBroker) -> None:
+async def test_producer_calls_the_tracer_instance_and_not_a_copy(
+    shared_broker: RunningBroker,
+) -> None:
     class Counting(OpenTelemetryTracer):
         count = 0
 

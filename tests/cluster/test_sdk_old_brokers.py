@@ -1,4 +1,4 @@
-"""The SDK with the API versions of earlier releases of Apache Kafka."""
+"""Tests the SDK against the API versions of earlier Apache Kafka releases."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -22,7 +22,7 @@ from minikafka_client import (
 from minikafka_client.offsets import LATEST, MAX_TIMESTAMP
 
 RELEASES = ((2, 1), (2, 4), (2, 8), (3, 9))
-# What brokers of these releases advertise, with ZooKeeper.
+# The highest versions that brokers of these releases advertise in ZooKeeper mode.
 HIGHEST_VERSIONS = {
     "Produce": (7, 8, 9, 11),
     "Fetch": (10, 11, 12, 17),
@@ -80,7 +80,7 @@ class Old(NamedTuple):
 def old(request: pytest.FixtureRequest) -> Iterator[Old]:
     column = RELEASES.index(request.param)
     versions = {api: row[column] for api, row in HIGHEST_VERSIONS.items()}
-    if versions["WriteTxnMarkers"] == 0:  # which Kafka 4 has dropped
+    if versions["WriteTxnMarkers"] == 0:  # Kafka 4 has dropped version 0.
         versions["WriteTxnMarkers"] = None
     with Cluster(
         config={"num.partitions": 2},
@@ -107,7 +107,9 @@ async def values(old: Old, topic: str, count: int, **options: Any) -> list[bytes
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-async def test_a_group_goes_on_where_it_has_left(old: Old, admin: Admin, protocol: str) -> None:
+async def test_group_resumes_from_its_committed_offset(
+    old: Old, admin: Admin, protocol: str
+) -> None:
     await admin.create_topic(NewTopic(protocol, 1))
     async with Producer(old.bootstrap, compression="gzip") as producer:
         for value in (b"1", b"2"):
@@ -126,7 +128,7 @@ async def test_a_group_goes_on_where_it_has_left(old: Old, admin: Admin, protoco
 
 
 async def test_a_consumer_keeps_its_leader_between_fetches(old: Old, admin: Admin) -> None:
-    """Records have leader epochs also where the metadata has none to go by."""
+    """Records carry leader epochs even if the broker's metadata has no reliable epochs."""
     await admin.create_topic(NewTopic("steady", 1))
     async with (
         Producer(old.bootstrap) as producer,
@@ -137,7 +139,7 @@ async def test_a_consumer_keeps_its_leader_between_fetches(old: Old, admin: Admi
             await producer.send("steady", b"%d" % number)
             assert (await consumer.next_batch()).values() == [b"%d" % number]
             others.append(consumer.metrics()["request-total"] - consumer.metrics()["fetch-total"])
-    assert others[-1] <= others[0] + 1  # a fetch is counted just before it is sent
+    assert others[-1] <= others[0] + 1  # A fetch is counted just before it is sent.
 
 
 async def test_transactions_copy_exactly_once(old: Old, admin: Admin) -> None:
@@ -177,7 +179,7 @@ async def test_a_zombie_does_not_fence_its_successor(old: Old, admin: Admin) -> 
 
 
 async def test_topics_and_the_cluster_are_administered(old: Old, admin: Admin) -> None:
-    place = TopicPartition("kept", 0)
+    partition = TopicPartition("kept", 0)
     created = await admin.create_topic(NewTopic("kept", configs={"retention.ms": 70_000}))
     assert (created.partitions, created.replication_factor) == (2, 1)
     await admin.create_partitions("kept", 3)
@@ -186,13 +188,13 @@ async def test_topics_and_the_cluster_are_administered(old: Old, admin: Admin) -
     assert configs["retention.ms"].value == "70000"
     async with Producer(old.bootstrap) as producer:
         await producer.send_many("kept", [b"1", b"2"], partition=0)
-    assert await admin.delete_records({place: 1}) == {place: 1}
-    assert (await admin.list_offsets({place: LATEST}))[place].offset == 2
+    assert await admin.delete_records({partition: 1}) == {partition: 1}
+    assert (await admin.list_offsets({partition: LATEST}))[partition].offset == 2
     cluster = await admin.describe_cluster()
     (node,) = cluster.nodes
     assert cluster.cluster_id
     assert (cluster.controller_id, f"{node.host}:{node.port}") == (node.node_id, old.bootstrap)
-    assert place in (await admin.describe_log_dirs(node.node_id))[0].replicas
+    assert partition in (await admin.describe_log_dirs(node.node_id))[0].replicas
     await admin.describe_features()
     await admin.delete_topic("kept")
     assert "kept" not in await admin.list_topics()
@@ -207,7 +209,8 @@ async def static_member(old: Old) -> None:
 NEWER = TopicPartition("newer", 0)
 NEVER = (4, 0)
 Call = Callable[[Admin, Old], Awaitable[object]]
-# (the first of RELEASES that can do it, what the error names before, the call)
+# Each entry is the first release that supports the call, the text of the error on older releases,
+# and the call.
 NEWER_CALLS: list[tuple[tuple[int, int], str, Call]] = [
     ((2, 4), "group_instance_id", lambda _, old: static_member(old)),
     (
@@ -236,7 +239,7 @@ NEWER_CALLS: list[tuple[tuple[int, int], str, Call]] = [
 ]
 
 
-async def test_what_a_broker_cannot_do_is_named(old: Old, admin: Admin) -> None:
+async def test_unsupported_version_error_names_the_missing_feature(old: Old, admin: Admin) -> None:
     await admin.create_topic(NewTopic("newer", 1))
     await admin.alter_group_offsets("idle", {NEWER: 0})
     async with Producer(old.bootstrap) as producer:

@@ -1,4 +1,4 @@
-"""The SDK's producer against a broker in a process of its own."""
+"""Tests the SDK's producer against a broker in a separate process."""
 
 import asyncio
 import os
@@ -14,6 +14,7 @@ from minikafka_client import (
     Closed,
     ConfigError,
     DeliveryTimeout,
+    ErrorCode,
     NotConnected,
     Producer,
     Timeout,
@@ -27,7 +28,7 @@ def stored(broker: RunningBroker, topic: str, partition: int = 0) -> list[tuple[
         return [(record.key, record.value) for record in records_of(fetched.records)]
 
 
-async def test_what_is_acknowledged_is_there(shared_broker: RunningBroker) -> None:
+async def test_acknowledged_records_are_stored(shared_broker: RunningBroker) -> None:
     async with Producer(shared_broker.bootstrap) as producer:
         first = await producer.send("sdk-one", b"a", key=b"k", headers={"h": b"1", "n": None})
         handles = [producer.send("sdk-one", b"%d" % n) for n in range(500)]
@@ -45,7 +46,9 @@ async def test_what_is_acknowledged_is_there(shared_broker: RunningBroker) -> No
 
 
 @pytest.mark.parametrize("compression", [None, "gzip", "snappy", "lz4", "zstd"])
-async def test_codecs(shared_broker: RunningBroker, compression: str | None) -> None:
+async def test_compressed_records_are_stored(
+    shared_broker: RunningBroker, compression: str | None
+) -> None:
     topic = f"sdk-{compression}"
     async with Producer(shared_broker.bootstrap, compression=compression) as producer:  # type: ignore[arg-type]
         await producer.send_many(topic, [b"x" * 100] * 1000)
@@ -68,7 +71,9 @@ async def test_keys_and_partitions(shared_broker: RunningBroker) -> None:
             producer.send("sdk-keys", "text")  # type: ignore[arg-type]
 
 
-async def test_post_and_failures(shared_broker: RunningBroker) -> None:
+async def test_rejected_records_are_reported_and_later_ones_succeed(
+    shared_broker: RunningBroker,
+) -> None:
     heard: list[tuple[str, int, int]] = []
     with shared_broker.connect() as wire:
         wire.create_topic("sdk-small", 1, {"max.message.bytes": "1000"})
@@ -80,13 +85,13 @@ async def test_post_and_failures(shared_broker: RunningBroker) -> None:
         assert heard == [("sdk-small", 0, 1)]
         with pytest.raises(BrokerError) as raised:
             await producer.send("sdk-small", b"x" * 2000)
-        assert raised.value.code.name == "MESSAGE_TOO_LARGE"
+        assert raised.value.code is ErrorCode.MESSAGE_TOO_LARGE
         assert not raised.value.retriable
         # The refused batches leave a gap in the sequence, which a new epoch closes.
         assert (await producer.send("sdk-small", b"fits")).offset == 0
         with pytest.raises(BrokerError) as raised:
             await producer.send("not a topic", b"x")
-        assert raised.value.code.name == "INVALID_TOPIC_EXCEPTION"
+        assert raised.value.code is ErrorCode.INVALID_TOPIC_EXCEPTION
     with pytest.raises(Closed):
         producer.send("sdk-small", b"late")
 
@@ -113,7 +118,7 @@ async def test_acks_0_notices_a_broker_that_does_not_read(
     assert "closing before its brokers have confirmed" in caplog.text
 
 
-async def test_killed_and_started_again_nothing_is_lost_or_doubled(
+async def test_broker_restart_neither_loses_nor_duplicates_records(
     own_broker: RunningBroker,
 ) -> None:
     async with Producer(own_broker.bootstrap, batch_bytes=2000) as producer:
@@ -153,7 +158,7 @@ async def test_a_record_does_not_expire_with_the_send_many_that_timed_out_before
 
 
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGSTOP])
-async def test_what_is_raised_when_the_broker_is_gone(
+async def test_calls_time_out_when_the_broker_is_killed_or_stopped(
     own_broker: RunningBroker, sign: signal.Signals
 ) -> None:
     async with Producer(own_broker.bootstrap) as warm:

@@ -1,4 +1,4 @@
-"""A record that the producer accepts is written or reported, and harms no other record."""
+"""Every accepted record is written or reported as failed, and cannot make other records fail."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -37,7 +37,7 @@ async def topic(shared_broker: RunningBroker) -> str:
     return await new_topic(shared_broker)
 
 
-async def test_malformed_records_are_refused_at_once(
+async def test_send_rejects_malformed_records_synchronously(
     shared_broker: RunningBroker, producer: Producer, topic: str
 ) -> None:
     malformed: list[dict[str, Any]] = [
@@ -63,7 +63,7 @@ async def test_malformed_records_are_refused_at_once(
 async def test_only_the_records_that_the_broker_refuses_fail(
     shared_broker: RunningBroker, producer: Producer
 ) -> None:
-    """KAFKA-8350; KAFKA-19479: `flush` waits for the parts of a split batch."""
+    """Covers KAFKA-8350 and KAFKA-19479: `flush` waits for the parts of a split batch."""
     configs = {"max.message.bytes": "3000", "cleanup.policy": "compact"}
     topic = await new_topic(shared_broker, configs=configs)
     values = [b"x" * 4000 if number == 77 else VALUES[number % 300] for number in range(900)]
@@ -80,10 +80,10 @@ async def test_only_the_records_that_the_broker_refuses_fail(
 
 
 @pytest.mark.parametrize("acks", ["all", 0])
-async def test_a_cancelled_block_delivers(
+async def test_cancelled_async_with_block_still_delivers_its_records(
     shared_broker: RunningBroker, topic: str, acks: Any
 ) -> None:
-    values = [b"x" * 100_000] * 150  # more than the socket buffers hold
+    values = [b"x" * 100_000] * 150  # This is more than the socket buffers hold.
 
     async def cancelled() -> None:
         options = {"acks": acks, "linger_ms": 10_000, "close_timeout_ms": 30_000}
@@ -96,13 +96,14 @@ async def test_a_cancelled_block_delivers(
             timeout.reschedule(0)
             await asyncio.Event().wait()
 
-    await committed_values(shared_broker, topic)  # acks=0 cannot wait for the leader to be ready
+    # Wait for the leader here, because acks=0 would not retry.
+    await committed_values(shared_broker, topic)
     with pytest.raises(TimeoutError):
         await cancelled()
     assert len(await committed_values(shared_broker, topic)) == len(values)
 
 
-async def test_close_reports_what_is_left(shared_broker: RunningBroker, topic: str) -> None:
+async def test_close_reports_undelivered_records(shared_broker: RunningBroker, topic: str) -> None:
     reported = []
 
     async def on_failure(topic: str, partition: int, count: int, error: Exception) -> None:
@@ -135,7 +136,7 @@ async def test_failures_reach_the_log(
     assert await committed_values(shared_broker, topic) == [b"from the hook"]
 
 
-async def test_a_topic_that_grows_and_is_recreated(
+async def test_producer_follows_an_extended_and_recreated_topic(
     shared_broker: RunningBroker, topic: str
 ) -> None:
     bootstrap = shared_broker.bootstrap
@@ -154,7 +155,7 @@ async def test_a_topic_that_grows_and_is_recreated(
     assert sorted(await committed_values(shared_broker, topic)) == keys
 
 
-async def test_ready_lets_records_leave(producer: Producer, topic: str) -> None:
+async def test_ready_yields_so_that_records_are_sent(producer: Producer, topic: str) -> None:
     await producer.send(topic, b"first")
     requests = producer.metrics()["request-total"]
     for value in VALUES:
@@ -163,7 +164,7 @@ async def test_ready_lets_records_leave(producer: Producer, topic: str) -> None:
     assert producer.metrics()["request-total"] > requests
 
 
-async def test_send_many_reports_its_own_records(
+async def test_send_many_returns_only_the_offsets_of_its_records(
     shared_broker: RunningBroker, producer: Producer
 ) -> None:
     topic = await new_topic(shared_broker, 3, {"max.message.bytes": "5000"})
@@ -173,8 +174,8 @@ async def test_send_many_reports_its_own_records(
     producer.post(topic, b"another caller's", key=keys[0])
     sent = await producer.send_many(topic, values, keys=keys, headers={"mine": b""})
     records = [each for each in await committed_records(shared_broker, topic) if each.headers]
-    places = [(b.partition, b.base_offset + n) for b in sent for n in range(b.record_count)]
-    assert sorted(places) == [(each.partition, each.offset) for each in records]
+    positions = [(b.partition, b.base_offset + n) for b in sent for n in range(b.record_count)]
+    assert sorted(positions) == [(each.partition, each.offset) for each in records]
     expected = [(KeyHashes()[k] % 3, k, v) for k, v in zip(keys, values, strict=True)]
     assert [(r.partition, r.key, r.value) for r in records] == sorted(expected, key=lambda e: e[0])
 

@@ -1,4 +1,4 @@
-"""`ShareService`: returning accepts, raising releases, the last attempt leaves a dead letter."""
+"""Tests how `ShareService` accepts, releases and dead-dead_letters records."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -11,7 +11,7 @@ from harness.waiting import eventually
 
 from minikafka_client import Producer, Retry, ShareRecord
 
-HASTE = Retry(attempts=None, backoff_ms=1, backoff_max_ms=5, give_up_on=(KeyError,))
+FAST_RETRY = Retry(attempts=None, backoff_ms=1, backoff_max_ms=5, give_up_on=(KeyError,))
 
 
 @pytest.fixture
@@ -20,7 +20,7 @@ async def queue(shared_broker: RunningBroker) -> AsyncIterator[QueueStage]:
         yield stage
 
 
-async def letters(queue: QueueStage, topic: str) -> dict[bytes, tuple[bytes, bytes]]:
+async def dead_letters(queue: QueueStage, topic: str) -> dict[bytes, tuple[bytes, bytes]]:
     found = {}
     for record in await committed_records(queue.broker, topic):
         facts = dict(record.headers)
@@ -29,7 +29,7 @@ async def letters(queue: QueueStage, topic: str) -> dict[bytes, tuple[bytes, byt
     return found
 
 
-async def test_failures_come_again_and_the_last_leaves_a_dead_letter(queue: QueueStage) -> None:
+async def test_failed_record_is_redelivered_and_finally_dead_lettered(queue: QueueStage) -> None:
     await queue.fill(4, {"share.delivery.count.limit": 3})
     async with Producer(queue.bootstrap) as producer:
         await producer.send(queue.topic, b"no number")
@@ -42,10 +42,10 @@ async def test_failures_come_again_and_the_last_leaves_a_dead_letter(queue: Queu
         if job.value == 3:
             raise KeyError("never")
 
-    service = queue.serve(handle, retry=HASTE, dead_letter_topic=dead)
+    service = queue.serve(handle, retry=FAST_RETRY, dead_letter_topic=dead)
     await queue.until_done()
     assert sorted(calls) == [(0, 1), (1, 1), (1, 2), (1, 3), (2, 1), (2, 2), (3, 1)]
-    assert await letters(queue, dead) == {
+    assert await dead_letters(queue, dead) == {
         b"1": (b"3", b"OSError"),
         b"3": (b"1", b"KeyError"),
         b"no number": (b"0", b"ValueError"),
@@ -70,7 +70,7 @@ async def test_without_a_dead_letter_topic_the_record_is_logged_and_rejected(
     assert service.health().state == "running"
 
 
-async def test_a_record_whose_task_is_cancelled_in_its_backoff_comes_again(
+async def test_record_is_redelivered_if_its_task_is_cancelled_in_backoff(
     queue: QueueStage,
 ) -> None:
     await queue.fill(1)
@@ -87,7 +87,7 @@ async def test_a_record_whose_task_is_cancelled_in_its_backoff_comes_again(
     assert counts == [1, 2]
 
 
-async def test_a_long_job_is_kept_and_no_other_is_taken_meanwhile(queue: QueueStage) -> None:
+async def test_long_job_keeps_its_lock_and_no_extra_record_is_acquired(queue: QueueStage) -> None:
     await queue.fill(2, {"share.record.lock.duration.ms": 2000})
     entered, finish, calls = asyncio.Event(), asyncio.Event(), []
 
@@ -99,7 +99,7 @@ async def test_a_long_job_is_kept_and_no_other_is_taken_meanwhile(queue: QueueSt
     service = queue.serve(handle, concurrency=1)
     await entered.wait()
     async with queue.worker(max_hold_ms=0) as hasty, queue.worker() as witness:
-        # A lock that is taken later than the service's ends meanwhile.
+        # A lock that was acquired after the service's lock expires during this block.
         assert [each[2] for each in await hasty.next_batch(30_000)] == [1]
         (second,) = await witness.next_batch(30_000)
         assert (second.value, second.delivery_count) == (1, 2)
@@ -110,7 +110,7 @@ async def test_a_long_job_is_kept_and_no_other_is_taken_meanwhile(queue: QueueSt
     assert calls == [(0, 1)]
 
 
-async def test_a_stop_finishes_what_it_can_and_owes_the_last_delivery_a_letter(
+async def test_stop_drains_and_dead_letters_an_unfinished_last_delivery(
     queue: QueueStage,
 ) -> None:
     await queue.fill(3, {"share.delivery.count.limit": 2})
@@ -122,12 +122,12 @@ async def test_a_stop_finishes_what_it_can_and_owes_the_last_delivery_a_letter(
         entered.append(job.value)
         await (stopping if job.value == 0 else asyncio.Event()).wait()
 
-    service = queue.serve(handle, retry=HASTE, dead_letter_topic=dead, drain_timeout_ms=300)
+    service = queue.serve(handle, retry=FAST_RETRY, dead_letter_topic=dead, drain_timeout_ms=300)
     await eventually(lambda: len(entered) == 3)
     service.stop()
     stopping.set()
     await queue.tasks[0]
-    assert await letters(queue, dead) == {b"2": (b"2", b"TimeoutError")}
+    assert await dead_letters(queue, dead) == {b"2": (b"2", b"TimeoutError")}
     async with queue.worker() as worker:
         (left,) = await worker.next_batch(30_000)
         assert (left.value, left.delivery_count) == (1, 2)

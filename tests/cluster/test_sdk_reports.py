@@ -1,5 +1,7 @@
-"""What users of other clients have reported, by repository and number. `make interop` repeats it
-on Apache Kafka.
+"""Tests for bugs that users have reported in other Kafka clients and frameworks.
+
+Each docstring names the repository and the number of the report. `make interop` also runs these
+tests against Apache Kafka.
 """
 
 import asyncio
@@ -16,9 +18,7 @@ from minikafka_client import Admin, BrokerError, Consumer, NewTopic, Producer, R
 SMALL = {"max.message.bytes": "2000"}
 
 
-async def test_a_record_that_is_too_large_is_not_dropped_in_silence(
-    shared_broker: RunningBroker, caplog
-):
+async def test_oversized_record_is_logged(shared_broker: RunningBroker, caplog):
     """dpkp/kafka-python#2426."""
     topic = await new_topic(shared_broker, configs=SMALL)
     async with Producer(shared_broker.bootstrap) as producer:
@@ -91,7 +91,7 @@ async def test_a_throttled_producer_neither_fails_nor_repeats(shared_broker: Run
     assert len(await committed_values(shared_broker, topic)) == len(sent)
 
 
-async def test_an_idle_connection_is_given_up_before_a_gateway_does(shared_broker: RunningBroker):
+async def test_idle_connection_is_closed_and_reopened(shared_broker: RunningBroker):
     """dpkp/kafka-python#1050, PostHog/posthog#46216."""
     topic = await new_topic(shared_broker)
     async with Producer(shared_broker.bootstrap, connections_max_idle_ms=50) as producer:
@@ -100,7 +100,7 @@ async def test_an_idle_connection_is_given_up_before_a_gateway_does(shared_broke
         assert (await producer.send(topic, b"2")).offset == 1
 
 
-def test_a_fixture_deletes_its_topics_and_makes_them_again(shared_broker: RunningBroker):
+def test_topics_can_be_deleted_and_recreated_immediately(shared_broker: RunningBroker):
     """dpkp/kafka-python#2557."""
     names = [f"again-{uuid4().hex}" for _ in range(3)]
     admin = kafka.admin.KafkaAdminClient(bootstrap_servers=shared_broker.bootstrap)
@@ -112,7 +112,7 @@ def test_a_fixture_deletes_its_topics_and_makes_them_again(shared_broker: Runnin
         admin.close()
 
 
-async def test_a_consumer_that_is_older_than_its_topic_misses_nothing(shared_broker: RunningBroker):
+async def test_consumer_started_before_its_topic_misses_no_record(shared_broker: RunningBroker):
     """elastic/apm-agent-python#2647."""
     bootstrap, topic = shared_broker.bootstrap, f"later-{uuid4().hex}"
     options = {"group": topic, "allow_auto_create_topics": False, "heartbeat_interval_ms": 50}
@@ -123,7 +123,7 @@ async def test_a_consumer_that_is_older_than_its_topic_misses_nothing(shared_bro
         assert (await consumer.next_batch(30_000)).values() == [b"first"]
 
 
-async def test_a_service_goes_on_after_a_cancellation_in_its_handler(shared_broker: RunningBroker):
+async def test_service_continues_after_a_cancellation_in_its_handler(shared_broker: RunningBroker):
     """spring-cloud/spring-cloud-stream#1928, ciena/afkak#95."""
     topic, calls = await new_topic(shared_broker), []
     async with Producer(shared_broker.bootstrap) as producer:

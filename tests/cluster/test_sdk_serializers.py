@@ -1,4 +1,4 @@
-"""Serializers in producers and consumers, with a registry that fails when a test says so."""
+"""Tests serializers in producers and consumers, with a schema registry that can be made to fail."""
 
 import asyncio
 import socket
@@ -35,7 +35,10 @@ SCHEMA = '{"type": "record", "name": "N", "fields": [{"name": "n", "type": "long
 
 
 class ScriptedRegistry:
-    """Knows SCHEMA as id 1. Answers once `released` is set, and fails if `status` says so."""
+    """A registry that serves SCHEMA as id 1.
+
+    It responds only while `released` is set, and fails if `status` is not 200.
+    """
 
     def __init__(self) -> None:
         self.url = ""
@@ -85,7 +88,7 @@ async def server() -> AsyncIterator[ScriptedRegistry]:
         ("json", {"a": [None]}, b'{"a":[null]}'),
     ],
 )
-def test_the_built_in_formats(kind: str, value: Any, data: bytes) -> None:
+def test_built_in_serializers_match_the_java_formats(kind: str, value: Any, data: bytes) -> None:
     deserialize = getattr(serializers, f"deserialize_{kind.removesuffix('32')}")
     assert getattr(serializers, f"serialize_{kind}")(value) == data
     assert deserialize(data) == value
@@ -93,7 +96,7 @@ def test_the_built_in_formats(kind: str, value: Any, data: bytes) -> None:
         deserialize(b"\xff" * 3)
 
 
-async def test_the_example_of_the_manual(
+async def test_documented_serializer_example_runs(
     shared_broker: RunningBroker, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async with Producer(shared_broker.bootstrap) as producer:
@@ -141,7 +144,7 @@ async def test_records_that_wait_for_a_schema_keep_order_and_content(
     assert set(server.paths[2:]) == {"/schemas/ids/9?subject=held-value"}
 
 
-async def test_a_failing_registry_costs_no_record(
+async def test_registry_outage_loses_no_record(
     shared_broker: RunningBroker, server: ScriptedRegistry
 ) -> None:
     bootstrap, deserializer = shared_broker.bootstrap, AvroDeserializer(SchemaRegistry(server.url))
@@ -212,7 +215,7 @@ async def test_mutual_tls(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("schema", ["order.avsc", '{"type": "nothing"}', None])
-async def test_a_bad_schema_is_refused_at_once(
+async def test_constructor_rejects_an_invalid_schema(
     server: ScriptedRegistry, schema: str | None
 ) -> None:
     with pytest.raises(ConfigError, match="schema"):

@@ -1,4 +1,4 @@
-"""The service loop commits what its handler has finished, and only that."""
+"""`Service` commits exactly the records that its handler has finished."""
 
 import asyncio
 import contextlib
@@ -34,7 +34,7 @@ async def stage(shared_broker: RunningBroker) -> AsyncIterator[Stage]:
         yield stage
 
 
-async def test_keys_keep_their_order_and_commits_wait(stage: Stage) -> None:
+async def test_keys_stay_in_order_and_commits_stop_at_an_unfinished_record(stage: Stage) -> None:
     await stage.fill("abababc", block=(1,))
     service = stage.start(stuck_after_ms=1)
     await eventually(lambda: sorted(stage.handled) == [0, 2, 4, 6])
@@ -57,7 +57,9 @@ async def test_keys_keep_their_order_and_commits_wait(stage: Stage) -> None:
         ({"order": "none", "max_pending": 4}, 4),
     ],
 )
-async def test_limits(stage: Stage, options: dict[str, Any], handled: int) -> None:
+async def test_order_concurrency_and_max_pending_limit_progress(
+    stage: Stage, options: dict[str, Any], handled: int
+) -> None:
     await stage.fill("ab" * 20, block=(1,))
     stage.start(**options)
     await stage.until_committed(1)
@@ -118,14 +120,16 @@ async def test_retries_and_dead_letters(stage: Stage) -> None:
     )
     await stage.until_committed(7)
     assert (stage.handled, calls) == ([0, 6], {0: 3, 1: 3, 2: 1, 3: 3, 4: 3, 6: 1})
-    letters = await committed_records(stage.broker, dead)
-    assert [(each.key, each.value) for each in letters] == [(b"a", b"%d" % n) for n in range(1, 6)]
+    dead_letters = await committed_records(stage.broker, dead)
+    assert [(each.key, each.value) for each in dead_letters] == [
+        (b"a", b"%d" % n) for n in range(1, 6)
+    ]
     expected = {"own": b"1", "dead-letter.offset": b"1", "dead-letter.error.message": b"down"}
-    assert expected.items() <= dict(letters[0].headers).items()
+    assert expected.items() <= dict(dead_letters[0].headers).items()
 
 
 @pytest.mark.parametrize(("dead", "error"), [(None, HandlerError), ("not a topic", BrokerError)])
-async def test_a_record_with_nowhere_to_go_stops_the_service(
+async def test_failed_record_without_a_usable_dead_letter_topic_stops_the_service(
     stage: Stage, dead: str | None, error: type[Exception]
 ) -> None:
     def handle(record: ConsumerRecord) -> None:
@@ -139,7 +143,7 @@ async def test_a_record_with_nowhere_to_go_stops_the_service(
     assert await stage.committed() == 2
 
 
-async def test_a_rebalance_repeats_nothing(stage: Stage) -> None:
+async def test_rebalance_causes_no_duplicates(stage: Stage) -> None:
     await stage.fill("abcdefgh" * 10, 2, block=(0, 1, 2, 3))
     first = stage.start(commit_interval_ms=60_000, assignors=["range"])
     await eventually(lambda: len(stage.handled) == 40)
@@ -180,6 +184,8 @@ async def test_health_follows_the_coordinator_and_markers_leave_no_lag(stage: St
     "options",
     [{"order": "keys"}, {"retry": 3}, {"dead_letter_topic": "t"}, {"auto_commit_ms": 1}, {"x": 1}],
 )
-def test_bad_options(shared_broker: RunningBroker, options: dict[str, Any]) -> None:
+def test_invalid_service_option_is_named_in_the_error(
+    shared_broker: RunningBroker, options: dict[str, Any]
+) -> None:
     with pytest.raises(ConfigError, match=next(iter(options))):
         Service(print, shared_broker.bootstrap, "t", group="g", **options)

@@ -1,4 +1,4 @@
-"""The SDK's transactions in both protocol versions: what is reported is what consumers see."""
+"""The reported outcome of a transaction matches what consumers see, in both protocol versions."""
 
 import asyncio
 import contextlib
@@ -104,7 +104,9 @@ async def test_commit_and_abort(stage: Stage, producer: Producer) -> None:
     assert (producer.metrics()["txn-commit-total"], producer.metrics()["txn-abort-total"]) == (3, 1)
 
 
-async def test_a_failed_record_that_nobody_awaits_aborts(stage: Stage, producer: Producer) -> None:
+async def test_failed_record_aborts_the_transaction_even_if_not_awaited(
+    stage: Stage, producer: Producer
+) -> None:
     with pytest.raises(TransactionAborted, match="MESSAGE_TOO_LARGE") as raised:
         await stage.write(producer, b"before", b"x" * 6000, b"after")
     assert not raised.value.retriable
@@ -113,7 +115,9 @@ async def test_a_failed_record_that_nobody_awaits_aborts(stage: Stage, producer:
 
 
 @pytest.mark.parametrize("while_open", [False, True])
-async def test_fencing(stage: Stage, producer: Producer, while_open: bool) -> None:
+async def test_newer_producer_fences_the_older_one(
+    stage: Stage, producer: Producer, while_open: bool
+) -> None:
     await stage.write(producer, b"old")
     if while_open:
         await stage.begin_with(producer, b"zombie")
@@ -140,12 +144,13 @@ async def test_a_transaction_timeout_is_not_fencing(stage: Stage, writes_again: 
             await producer.commit_transaction()
         assert raised.value.retriable
         while not await stage.committed():
-            with contextlib.suppress(TransactionAborted):  # a loaded machine may be too slow again
+            # A busy machine may hit the transaction timeout again.
+            with contextlib.suppress(TransactionAborted):
                 await stage.write(producer, b"next")
     assert await stage.committed() == [b"next"]
 
 
-async def test_an_unanswered_commit_is_unknown_until_answered(
+async def test_commit_outcome_is_unknown_until_the_coordinator_responds(
     stage: Stage, producer: Producer
 ) -> None:
     """librdkafka#3003, #4016; KAFKA-7763."""
@@ -174,7 +179,7 @@ async def test_an_unanswered_commit_is_unknown_until_answered(
     assert await stage.committed() == [b"in doubt", b"next"]
 
 
-async def test_fenced_after_a_lost_commit_response_is_unknown(
+async def test_outcome_is_unknown_if_fenced_after_a_lost_commit_response(
     stage: Stage, producer: Producer
 ) -> None:
     await stage.begin_with(producer, b"committed")
@@ -212,7 +217,7 @@ async def test_a_clean_abort_needs_no_new_producer_id(stage: Stage, producer: Pr
     assert await stage.committed() == [b"next"]
 
 
-async def test_lost_responses_change_nothing(stage: Stage, producer: Producer) -> None:
+async def test_lost_responses_do_not_change_the_outcome(stage: Stage, producer: Producer) -> None:
     apis = (ApiKey.PRODUCE, ApiKey.END_TXN, ApiKey.ADD_PARTITIONS_TO_TXN, ApiKey.INIT_PRODUCER_ID)
     for value in (b"first", b"aborted", b"last"):
         stage.relay.responses_to_lose.update(apis)
@@ -236,7 +241,9 @@ async def test_cancellation_and_close_abort(stage: Stage, producer: Producer) ->
     assert await stage.committed() == [b"kept"]
 
 
-async def test_tasks_take_turns_and_misuse_is_refused(stage: Stage, producer: Producer) -> None:
+async def test_concurrent_transactions_are_serialized_and_misuse_raises(
+    stage: Stage, producer: Producer
+) -> None:
     await asyncio.gather(*(stage.write(producer, name, name) for name in (b"a", b"b", b"c")))
     with pytest.raises(TransactionStateError, match="only inside"):
         producer.post(stage.topic, b"outside")

@@ -1,7 +1,7 @@
-"""Every await of the SDK ends in time when its broker is killed, stopped or unreachable.
+"""Every awaitable of the SDK finishes in time when its broker is killed, stopped or unreachable.
 
-`python -m long_runs.sdk_trials` is the long form; here each awaitable has few trials, and a
-machine that is too slow for its own timers is not held against the SDK.
+This is a short version of `python -m long_runs.sdk_trials`. Time during which the machine itself
+stalls is not counted against the SDK.
 """
 
 from random import Random
@@ -30,7 +30,9 @@ def test_every_public_awaitable_has_a_trial() -> None:
         (Failure.UNREACHABLE, Moment.BEFORE),
     ],
 )
-async def test_in_time(own_broker: RunningBroker, failure: Failure, moment: Moment) -> None:
+async def test_every_awaitable_finishes_in_time_when_the_broker_fails(
+    own_broker: RunningBroker, failure: Failure, moment: Moment
+) -> None:
     world = World(own_broker, Random(1))
     await world.furnish()
     outcomes = await run_round(world, TRIALS.values(), failure, moment)

@@ -7,6 +7,6 @@ from harness.consumer_scenario import SETTINGS
 
 @pytest.fixture(scope="session")
 def scenario_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
-    """Started only when the scenarios run against Apache Kafka."""
+    """A real broker, which is started only when the scenarios run against Apache Kafka."""
     with RunningBroker(tmp_path_factory.mktemp("scenarios"), SETTINGS) as running:
         yield running

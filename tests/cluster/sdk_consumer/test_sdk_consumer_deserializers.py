@@ -1,4 +1,4 @@
-"""A record that cannot be read names its place and does not stop the others."""
+"""An unreadable record is reported with its partition and offset, and blocks no other record."""
 
 import asyncio
 from collections.abc import Iterable
@@ -43,7 +43,7 @@ async def test_unreadable_records_are_raised_in_order(world: World, in_batches: 
 
 
 @scenario()
-async def test_an_unhandled_error_does_not_commit_its_record(world: World) -> None:
+async def test_unhandled_deserialization_error_does_not_commit_the_record(world: World) -> None:
     await world.create()
     await world.write(1, "x", 3)
     consumer = await world.member(value_deserializer=int)
@@ -87,7 +87,7 @@ class NeedsLookup(Deserializer[int]):
 
 
 @scenario()
-async def test_a_failed_or_slow_lookup_consumes_nothing(world: World) -> None:
+async def test_failed_or_slow_schema_lookup_consumes_no_record(world: World) -> None:
     await world.create(records=2)
     deserializer = NeedsLookup()
     consumer = await world.consumer(value_deserializer=deserializer)

@@ -25,7 +25,9 @@ def test_every_option_is_listed() -> None:
 
 
 @scenario()
-async def test_the_examples(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+async def test_documented_consumer_examples_run(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     offsets = []
 
     async def handle(record: ConsumerRecord) -> None:

@@ -1,4 +1,4 @@
-"""Joining, hooks that misbehave, being fenced, and leaving, in both group protocols."""
+"""Tests joining, failing hooks, fencing and leaving, in both group protocols."""
 
 import asyncio
 from collections.abc import Mapping
@@ -55,7 +55,7 @@ async def test_a_failed_on_assigned_is_fatal(
 async def test_on_assigned_is_repeated_after_a_retriable_error(world: World) -> None:
     errors = [NotConnected("not yet")]
 
-    def assigned(places: list[TopicPartition]) -> None:
+    def assigned(partitions: list[TopicPartition]) -> None:
         if errors:
             raise errors.pop()
 
@@ -69,7 +69,7 @@ async def test_on_assigned_is_repeated_after_a_retriable_error(world: World) -> 
 @pytest.mark.parametrize("protocol", ["eager", "consumer"])
 @pytest.mark.parametrize(("hook", "error"), BAD_HOOKS[:2])
 @scenario()
-async def test_a_member_outlives_on_revoked(
+async def test_member_keeps_consuming_after_on_revoked_fails(
     world: World, protocol: str, hook: Any, error: type[Exception]
 ) -> None:
     hooks = [hook]
@@ -87,7 +87,7 @@ async def test_a_member_outlives_on_revoked(
 
 
 @scenario()
-async def test_close_commits_and_leaves_whatever_the_hook_does(world: World) -> None:
+async def test_close_commits_and_leaves_even_if_on_revoked_hangs_or_raises(world: World) -> None:
     await world.create(records=9)
     consumer = await world.member(on_revoked=hang)
     await take(consumer, 3)
@@ -102,13 +102,13 @@ async def test_close_commits_and_leaves_whatever_the_hook_does(world: World) -> 
 
 @pytest.mark.parametrize("name", ["on_assigned", "on_revoked"])
 @scenario()
-async def test_a_hook_closes_the_consumer(world: World, name: str) -> None:
+async def test_rebalance_hook_can_close_the_consumer(world: World, name: str) -> None:
     calls = []
 
-    async def hook(places: list[TopicPartition]) -> None:
+    async def hook(partitions: list[TopicPartition]) -> None:
         await asyncio.wait_for(consumer.close(), 30)
         await asyncio.sleep(0.1)
-        calls.append(places)
+        calls.append(partitions)
 
     await world.create()
     consumer = await world.member("eager", **{name: hook})
@@ -122,14 +122,16 @@ async def test_a_hook_closes_the_consumer(world: World, name: str) -> None:
 
 @pytest.mark.parametrize("protocol", ["cooperative", "consumer"])
 @scenario()
-async def test_on_assigned_seeks_and_outlasts_the_session(world: World, protocol: str) -> None:
+async def test_on_assigned_can_seek_and_run_longer_than_the_session(
+    world: World, protocol: str
+) -> None:
     calls = []
 
-    async def assigned(places: list[TopicPartition]) -> None:
+    async def assigned(partitions: list[TopicPartition]) -> None:
         consumer.seek(world.first, 3)
         consumer.resume()
         await asyncio.sleep(5)
-        calls.append(places)
+        calls.append(partitions)
 
     await world.create(records=5)
     consumer = await world.member(protocol, on_assigned=assigned)
@@ -139,12 +141,12 @@ async def test_on_assigned_seeks_and_outlasts_the_session(world: World, protocol
 
 @every_protocol
 @scenario()
-async def test_the_hand_over_waits_for_on_revoked(world: World, protocol: str) -> None:
+async def test_new_owner_gets_partitions_only_after_on_revoked(world: World, protocol: str) -> None:
     saved: list[TopicPartition] = []
 
-    async def revoked(places: list[TopicPartition]) -> None:
+    async def revoked(partitions: list[TopicPartition]) -> None:
         await asyncio.sleep(0 if saved else 2)
-        saved.extend(places)
+        saved.extend(partitions)
 
     await world.create(2)
     first = await world.member(protocol, on_revoked=revoked)
@@ -175,7 +177,9 @@ async def test_a_fenced_member_loses_its_partitions_and_rejoins(
 
 @pytest.mark.parametrize("protocol", ["cooperative", "consumer"])
 @scenario()
-async def test_static_members(world: World, protocol: str) -> None:
+async def test_static_member_keeps_partitions_and_duplicate_id_is_fenced(
+    world: World, protocol: str
+) -> None:
     await world.create(2)
     other = await world.member(protocol)
     old = await world.member(protocol, group_instance_id="pod")
@@ -208,7 +212,9 @@ async def test_a_group_changes_protocol_member_by_member(world: World) -> None:
 
 
 @scenario(simulated="1", settings={"group.coordinator.rebalance.protocols": "classic"})
-async def test_the_fallback_to_classic(world: World, caplog: pytest.LogCaptureFixture) -> None:
+async def test_consumer_falls_back_to_the_classic_protocol(
+    world: World, caplog: pytest.LogCaptureFixture
+) -> None:
     await world.create(records=1)
     assert await take(await world.member("consumer"), 1) == [0]
     assert (await world.admin.describe_group(world.name)).protocol == "cooperative-sticky"
@@ -217,7 +223,7 @@ async def test_the_fallback_to_classic(world: World, caplog: pytest.LogCaptureFi
 
 @pytest.mark.parametrize("cooperative", [False, True])
 @scenario()
-async def test_a_custom_assignor(world: World, cooperative: bool) -> None:
+async def test_custom_assignor_revokes_before_it_reassigns(world: World, cooperative: bool) -> None:
     events: list[str] = []
 
     def assign(members: Mapping[str, Subscription], counts: Mapping[str, int]) -> Any:
@@ -230,7 +236,7 @@ async def test_a_custom_assignor(world: World, cooperative: bool) -> None:
 
         await world.member(
             assignors=[Assignor("by-rank", assign, cooperative, rank.encode)],
-            on_assigned=lambda places: events.extend(f"+{rank}" for _ in places),
+            on_assigned=lambda partitions: events.extend(f"+{rank}" for _ in partitions),
             on_revoked=revoked,
         )
         await eventually(lambda: f"+{rank}" in events)
@@ -251,7 +257,7 @@ async def test_an_invalid_assignment_is_raised(world: World) -> None:
 
 @every_protocol
 @scenario(simulated="1")
-async def test_close_is_bounded_and_can_be_cancelled(world: World, protocol: str) -> None:
+async def test_close_respects_its_timeout_and_can_be_cancelled(world: World, protocol: str) -> None:
     now = asyncio.get_running_loop().time
     await world.create(2, 3)
     members = [await world.member(protocol) for _ in range(2)]
@@ -282,6 +288,6 @@ async def test_close_is_bounded_and_can_be_cancelled(world: World, protocol: str
         ({"on_lost": "log"}, "on_lost is"),
     ],
 )
-def test_options_are_refused_by_name(options: dict[str, Any], message: str) -> None:
+def test_invalid_group_option_is_named_in_the_error(options: dict[str, Any], message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         Consumer("127.0.0.1:1", ["a", "b"], group="g", **options)

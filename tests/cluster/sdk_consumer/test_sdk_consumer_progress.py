@@ -1,4 +1,4 @@
-"""What is committed is what the application has finished, however it reads and ends."""
+"""The consumer commits exactly the finished records, however the application reads and stops."""
 
 import asyncio
 from contextlib import suppress
@@ -19,7 +19,7 @@ from minikafka_client import (
 
 @pytest.mark.parametrize("way", ["next_batch", "wait_for", "one record", "anext"])
 @scenario()
-async def test_the_next_read_finishes_the_previous(world: World, way: str) -> None:
+async def test_next_read_finishes_the_previous_record(world: World, way: str) -> None:
     await world.create()
     for value in range(3):
         await world.write(value)
@@ -54,7 +54,7 @@ async def test_commit_includes_only_the_callers_record(world: World) -> None:
 
 @pytest.mark.parametrize("end", ["raises", "is cancelled"])
 @scenario()
-async def test_the_record_of_a_failed_task_comes_again(world: World, end: str) -> None:
+async def test_record_of_a_failed_task_is_redelivered(world: World, end: str) -> None:
     working, fail = asyncio.Event(), asyncio.Event()
 
     async def slow() -> None:
@@ -122,7 +122,7 @@ async def test_a_shutdown_lets_the_current_record_finish(world: World, way: str)
 
 @every_protocol
 @scenario()
-async def test_rebalances_under_load_repeat_nothing(world: World, protocol: str) -> None:
+async def test_rebalances_under_load_cause_no_duplicates(world: World, protocol: str) -> None:
     seen: list[tuple[int, int]] = []
     work_s = 0.1
 
@@ -190,7 +190,7 @@ async def test_rewinding_without_a_commit_returns_to_the_first_record(world: Wor
 
 
 @scenario()
-async def test_a_member_that_has_read_nothing_keeps_its_place(world: World) -> None:
+async def test_member_that_read_nothing_commits_its_start_offset(world: World) -> None:
     await world.create(records=2)
     consumer = await world.member(start="latest")
     await eventually(lambda: consumer.lag() == 0)
@@ -225,7 +225,7 @@ async def test_a_handler_that_never_awaits_lets_the_loop_run(world: World) -> No
 
 
 @scenario()
-async def test_reading_passes_to_a_task_that_the_reader_starts(world: World) -> None:
+async def test_read_in_a_child_task_finishes_the_parents_record(world: World) -> None:
     await world.create(records=5)
     consumer = await world.member()
     await take(consumer, 1)
@@ -246,7 +246,7 @@ async def test_latest_skips_nothing_over_a_rebalance_without_commits(world: Worl
 
 
 @scenario()
-async def test_read_committed_passes_markers_and_aborted_records(world: World) -> None:
+async def test_read_committed_skips_markers_and_aborted_records(world: World) -> None:
     await world.create()
     consumer = await world.member(isolation_level="read_committed", partition_max_bytes=1)
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
@@ -274,7 +274,7 @@ async def test_read_committed_passes_markers_and_aborted_records(world: World) -
         "group.consumer.session.timeout.ms": "45000",
     },
 )
-async def test_failovers_and_restarts_repeat_nothing(world: World, protocol: str) -> None:
+async def test_failovers_and_restarts_cause_no_duplicates(world: World, protocol: str) -> None:
     seen: list[tuple[int, int]] = []
     random = Random(world.name)
     session = {} if protocol == "consumer" else {"session_timeout_ms": 45_000}

@@ -1,4 +1,4 @@
-"""The consumer notices what happens to its topics and their logs."""
+"""The consumer adapts when its topics are created, extended, deleted or truncated."""
 
 import asyncio
 import re
@@ -24,7 +24,7 @@ async def reader(world: World, protocol: str | None, **options: Any) -> Consumer
 
 @alone_and_in_groups
 @scenario()
-async def test_latest_is_all_that_is_written_after_start(
+async def test_latest_reads_everything_written_after_start(
     world: World, protocol: str | None
 ) -> None:
     await world.create(records=3)
@@ -55,7 +55,9 @@ async def test_a_recreated_topic_is_read_from_its_start(world: World, protocol: 
 
 @alone_and_in_groups
 @scenario()
-async def test_a_pattern_follows_topics(world: World, protocol: str | None) -> None:
+async def test_pattern_follows_created_and_deleted_topics(
+    world: World, protocol: str | None
+) -> None:
     pattern = re.compile(f"{world.name}-.|__.*")
     consumer = await reader(
         world, protocol, pattern=pattern, start="latest", metadata_max_age_ms=500
@@ -70,7 +72,7 @@ async def test_a_pattern_follows_topics(world: World, protocol: str | None) -> N
 
 @every_protocol
 @scenario()
-async def test_a_topic_comes_and_goes(world: World, protocol: str) -> None:
+async def test_subscribed_topic_is_created_and_deleted_later(world: World, protocol: str) -> None:
     late = f"{world.name}-late"
     await world.create()
     consumer = await world.member(
@@ -84,12 +86,13 @@ async def test_a_topic_comes_and_goes(world: World, protocol: str) -> None:
     await world.create(records=2, topic=late)
     assert await take(consumer, 2) == [0, 1]
     await world.admin.delete_topic(late)
-    await consumer.commit(timeout_ms=20_000)  # still retrying when the partition is revoked
+    # The commit is still retrying when the partition is revoked.
+    await consumer.commit(timeout_ms=20_000)
     await eventually(lambda: consumer.assignment == [world.first])
 
 
 @scenario()
-async def test_lasting_errors_recur_and_spare_other_partitions(world: World) -> None:
+async def test_lasting_error_is_raised_again_and_other_partitions_continue(world: World) -> None:
     await world.create(2, 1)
     consumer = await world.consumer(topics=[], on_out_of_range="error")
     consumer.assign({world.first: 50, TopicPartition(world.name, 1): 0})
@@ -121,7 +124,7 @@ async def test_an_idle_partition_does_not_slow_a_busy_one(world: World) -> None:
 
 
 @scenario()
-async def test_partitions_take_turns_in_small_fetches(world: World) -> None:
+async def test_small_fetches_do_not_starve_a_partition(world: World) -> None:
     await world.create(2)
     for _ in range(5):
         await world.write(0)
@@ -152,7 +155,7 @@ async def test_a_truncated_log_is_read_from_where_it_diverged(world: World) -> N
 
 
 @scenario(simulated="1+3", settings={"default.replication.factor": "3"})
-async def test_a_leader_that_hangs_is_left_before_the_request_timeout(world: World) -> None:
+async def test_hanging_leader_is_replaced_before_the_request_timeout(world: World) -> None:
     await world.create(3, 1)
     consumer = await world.consumer(request_timeout_ms=100_000)
     await take(consumer, 3)
@@ -163,7 +166,7 @@ async def test_a_leader_that_hangs_is_left_before_the_request_timeout(world: Wor
 
 
 @scenario()
-async def test_offsets_do_not_wait_for_a_long_poll(world: World) -> None:
+async def test_offset_lookup_does_not_wait_for_a_long_poll(world: World) -> None:
     await world.create(records=1)
     consumer = await world.consumer(fetch_max_wait_ms=60_000)
     await take(consumer, 1)

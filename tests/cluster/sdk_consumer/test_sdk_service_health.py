@@ -1,4 +1,4 @@
-"""Whatever makes a partition of a service stand, `health()` says so, until it moves again."""
+"""`Service.health` reports the reason why a partition is stuck, until the partition recovers."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -23,7 +23,7 @@ async def serving(world: World, handler: Any = id, **options: Any) -> AsyncItera
         await running
 
 
-async def until_told(service: Service, text: str) -> None:
+async def until_health_reports(service: Service, text: str) -> None:
     await eventually(lambda: text in (service.health().problem or ""))
     assert not service.health().healthy
 
@@ -43,7 +43,7 @@ async def test_an_idle_or_busy_service_is_healthy(world: World) -> None:
 
 
 @scenario(simulated="1+3")
-async def test_a_partition_without_its_broker(world: World) -> None:
+async def test_health_reports_an_unreachable_leader(world: World) -> None:
     await world.create(partitions=3, records=1)
     async with serving(world, stuck_after_ms=300_000) as service:
         await eventually(lambda: len(service.lag()) == 3 and service.health().lag == 0)
@@ -53,13 +53,13 @@ async def test_a_partition_without_its_broker(world: World) -> None:
             node for node in world.nodes if not node.machine.name.endswith(str(coordinator))
         )
         other.loop.network.cut("client", other.machine.name)
-        await until_told(service, "cannot be fetched")
+        await until_health_reports(service, "cannot be fetched")
         other.loop.network.heal("client", other.machine.name)
         await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
-async def test_an_open_transaction(world: World) -> None:
+async def test_health_reports_an_open_transaction(world: World) -> None:
     await world.create()
     async with (
         serving(world, isolation_level="read_committed") as service,
@@ -67,42 +67,42 @@ async def test_an_open_transaction(world: World) -> None:
     ):
         async with producer.transaction():
             await producer.send(world.name, b"")
-            await until_told(service, "a transaction is open")
+            await until_health_reports(service, "a transaction is open")
         await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
-async def test_offsets_that_a_transaction_holds(world: World) -> None:
+async def test_health_reports_offsets_pending_in_a_transaction(world: World) -> None:
     await world.create(records=1)
     reader = await world.member(topics=[], auto_commit_ms=None)
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         await producer.begin_transaction()
         await producer.send_offsets(reader, {world.first: 1})
         async with serving(world) as service:
-            await until_told(service, "cannot be looked up")
+            await until_health_reports(service, "cannot be looked up")
             await producer.commit_transaction()
             await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1")
-async def test_on_assigned_that_keeps_failing(world: World) -> None:
+async def test_health_reports_a_failing_on_assigned(world: World) -> None:
     away = [True]
 
-    def on_assigned(places: object) -> None:
+    def on_assigned(partitions: object) -> None:
         if away:
             raise NotConnected("the database is away")
 
     await world.create()
     async with serving(world, on_assigned=on_assigned) as service:
-        await until_told(service, "on_assigned")
+        await until_health_reports(service, "on_assigned")
         away.clear()
         await eventually(lambda: service.health().healthy)
 
 
 @scenario(simulated="1", settings={"auto.create.topics.enable": "false"})
-async def test_a_dead_letter_topic_that_is_missing(world: World) -> None:
+async def test_health_reports_a_missing_dead_letter_topic(world: World) -> None:
     await world.create(records=1)
     async with serving(world, int, retry=Retry(1), dead_letter_topic="dead") as service:
-        await until_told(service, "its dead letter is not written to dead")
+        await until_health_reports(service, "its dead letter is not written to dead")
         await world.admin.create_topic(NewTopic("dead", 1))
         await eventually(lambda: service.health().healthy)

@@ -1,4 +1,4 @@
-"""A channel against a peer that answers as the test says, over real sockets."""
+"""Tests a channel against a scripted peer, over real sockets."""
 
 import asyncio
 import struct
@@ -13,6 +13,7 @@ from minikafka.channel.connector import Connector, open_channel
 from minikafka.channel.errors import ConnectFailed, ConnectionLost, RequestTimedOut, UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.codec import encode
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersion, ApiVersionsResponse
 from minikafka.protocol.messages.metadata import (
     MetadataRequest,
@@ -32,7 +33,7 @@ Conversation = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[
 
 
 async def read_request(reader: asyncio.StreamReader) -> tuple[int, int, int]:
-    """(api key, version, correlation id)."""
+    """Read one request and return its API key, version and correlation id."""
     (size,) = struct.unpack(">i", await reader.readexactly(4))
     key, version, correlation = struct.unpack(">hhi", (await reader.readexactly(size))[:8])
     return key, version, correlation
@@ -45,7 +46,7 @@ def answer(correlation: int, body: bytes, flexible: bool = False) -> bytes:
 
 @asynccontextmanager
 async def listening(conversation: Conversation) -> AsyncIterator[int]:
-    """A port; at the end every connection is over and closed."""
+    """Serve `conversation` on a local port, and wait for all connections to close on exit."""
     serving: dict[asyncio.Task[None], None] = {}
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -69,12 +70,14 @@ async def listening(conversation: Conversation) -> AsyncIterator[int]:
 
 @asynccontextmanager
 async def peer(conversation: Conversation, refuse_first: bool = False) -> AsyncIterator[int]:
-    """A listening port whose connections agree on versions and then follow the conversation."""
+    """Serve a port whose connections negotiate API versions and then run `conversation`."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         _, version, correlation = await read_request(reader)
         if refuse_first:
-            refusal = ApiVersionsResponse(error_code=35, api_keys=VERSIONS.api_keys)
+            refusal = ApiVersionsResponse(
+                error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=VERSIONS.api_keys
+            )
             writer.write(answer(correlation, encode(refusal, 0)))
             _, version, correlation = await read_request(reader)
         writer.write(answer(correlation, encode(VERSIONS, version)))
@@ -98,7 +101,7 @@ async def silence(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
 
 @pytest.mark.parametrize("refuse_first", [False, True])
-async def test_versions_are_agreed_on(refuse_first: bool) -> None:
+async def test_api_versions_are_negotiated(refuse_first: bool) -> None:
     async with peer(silence, refuse_first) as port:
         channel = await connect(port)
         assert channel.version_of(ApiKey.METADATA) == 9
@@ -108,7 +111,7 @@ async def test_versions_are_agreed_on(refuse_first: bool) -> None:
         channel.close()
 
 
-async def test_answers_belong_to_requests_in_order_however_they_are_cut() -> None:
+async def test_fragmented_responses_match_their_requests_in_order() -> None:
     async def two_answers(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         asked = [await read_request(reader) for _ in range(2)]
         data = b"".join(
@@ -146,7 +149,7 @@ async def test_unknown_tags_in_a_response_header_are_skipped() -> None:
         channel.close()
 
 
-async def test_an_unanswered_request_ends_the_channel_in_time() -> None:
+async def test_request_timeout_closes_the_channel() -> None:
     async with peer(silence) as port:
         channel = await connect(port)
         started = asyncio.get_running_loop().time()
@@ -159,7 +162,7 @@ async def test_an_unanswered_request_ends_the_channel_in_time() -> None:
             await channel.call(MetadataRequest(), MetadataResponse, 1)
 
 
-async def test_a_lost_connection_fails_what_is_in_flight() -> None:
+async def test_lost_connection_fails_the_requests_in_flight() -> None:
     async def leave(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await read_request(reader)
 
@@ -175,7 +178,7 @@ async def test_a_lost_connection_fails_what_is_in_flight() -> None:
 @pytest.mark.parametrize(
     "nonsense", [b"\xff\xff\xff\xff", answer(99, b""), b"\0\0\0\1\0", b"HTTP/1.1 400 Bad Request"]
 )
-async def test_nonsense_ends_the_channel(nonsense: bytes) -> None:
+async def test_malformed_response_closes_the_channel(nonsense: bytes) -> None:
     async def talk(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await read_request(reader)
         writer.write(nonsense)
@@ -187,7 +190,7 @@ async def test_nonsense_ends_the_channel(nonsense: bytes) -> None:
             await channel.call(MetadataRequest(), MetadataResponse, 5)
 
 
-async def test_a_peer_that_says_nothing_is_no_broker() -> None:
+async def test_connecting_to_a_silent_or_closed_port_fails() -> None:
     async with listening(silence) as port:
         with pytest.raises(ConnectFailed, match=r"in 0\.1 s"):
             await open_channel("127.0.0.1", port, client_id=None, timeout_s=0.1)
@@ -195,7 +198,7 @@ async def test_a_peer_that_says_nothing_is_no_broker() -> None:
         await open_channel("127.0.0.1", port, client_id=None, timeout_s=1)
 
 
-async def test_who_stops_waiting_disturbs_nobody() -> None:
+async def test_cancelled_call_does_not_affect_later_calls() -> None:
     async def answer_both(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         asked = [await read_request(reader) for _ in range(2)]
         for _, version, correlation in asked:
@@ -219,7 +222,7 @@ def test_backoff_doubles_up_to_its_limit_with_jitter() -> None:
     assert backoff.next_delay_s() <= 0.121
 
 
-async def test_who_neither_answers_nor_refuses_is_given_up() -> None:
+async def test_cancel_aborts_a_hanging_connection_attempt() -> None:
     reached = asyncio.Event()
 
     async def say_nothing(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -232,12 +235,12 @@ async def test_who_neither_answers_nor_refuses_is_given_up() -> None:
             connector.open("127.0.0.1", port, client_id="c", timeout_s=30)
         )
         await reached.wait()
-        connector.cancel("it is another now")
-        with pytest.raises(ConnectFailed, match="it is another now"):
+        connector.cancel("the broker has restarted")
+        with pytest.raises(ConnectFailed, match="the broker has restarted"):
             await opening
 
 
-async def test_giving_up_what_is_open_or_has_failed_does_nothing() -> None:
+async def test_cancel_after_the_attempt_has_finished_does_nothing() -> None:
     async def wait(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
 

@@ -1,4 +1,4 @@
-"""A receiver may reuse a large frame's memory, but never under somebody who still reads it."""
+"""A receiver reuses a large frame's memory only when no view of the frame is alive."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A scripted cluster for the tests of what clients do about brokers that fail."""
+"""Provides a scripted cluster for testing how clients handle failing brokers."""
 
 from collections.abc import AsyncIterator
 

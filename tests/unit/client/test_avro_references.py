@@ -1,4 +1,4 @@
-"""Avro schemas whose named types come from references, in every position."""
+"""Avro types from referenced schemas can be used in fields, unions, arrays and maps."""
 
 import json
 from io import BytesIO

@@ -1,4 +1,4 @@
-"""Which certificates of brokers are accepted, on any Python, and what is said of the others."""
+"""Tests which broker certificates the client accepts, and the errors for the others."""
 
 import asyncio
 import ssl
@@ -30,7 +30,7 @@ class Issued(NamedTuple):
 
 
 def issue(name: str, issuer: Issued | None, *extensions: Any, days: int = 2) -> Issued:
-    """Without key identifiers and key usages, as `openssl req` and `keytool` make them."""
+    """Issue a certificate without key identifiers or key usages, like `openssl req` does."""
     key, subject = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string(name)
     since = datetime.now(UTC) - timedelta(days=1)
     builder = x509.CertificateBuilder(
@@ -80,17 +80,20 @@ async def connect(directory: Path, chain: list[Issued], host: str, **options: An
     ],
     ids=["bare extensions", "a chain", "an intermediate", "itself", "a common name alone"],
 )
-async def test_what_java_accepts(tmp_path: Path, chain: list[Issued], trusted: Issued) -> None:
+async def test_certificates_that_java_accepts_are_accepted(
+    tmp_path: Path, chain: list[Issued], trusted: Issued
+) -> None:
     (tmp_path / "ca.pem").write_text(trusted.pem)
     await connect(tmp_path, chain, "localhost", ssl_cafile=tmp_path / "ca.pem")
 
 
-async def test_a_directory_of_cas(tmp_path: Path) -> None:
-    (tmp_path / "dcaaf7f0.0").write_text(ROOT.pem)  # as `openssl rehash` names CN=root
+async def test_ssl_cafile_accepts_a_hashed_directory(tmp_path: Path) -> None:
+    # This is the name that `openssl rehash` gives to CN=root.
+    (tmp_path / "dcaaf7f0.0").write_text(ROOT.pem)
     await connect(tmp_path, [BROKER], "localhost", ssl_cafile=tmp_path)
 
 
-async def test_a_final_dot_and_a_ca_in_one_line(
+async def test_trailing_dot_in_the_host_and_single_line_pem_are_accepted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     loop = asyncio.get_running_loop()
@@ -115,6 +118,8 @@ async def test_a_final_dot_and_a_ca_in_one_line(
         ([issue("CN=broker", ROOT, LOCALHOST, CLIENTS_ONLY)], "serverAuth"),
     ],
 )
-async def test_a_refusal_names_its_reason(tmp_path: Path, chain: list[Issued], text: str) -> None:
+async def test_rejected_certificate_error_names_the_reason(
+    tmp_path: Path, chain: list[Issued], text: str
+) -> None:
     with pytest.raises(TlsError, match=text):
         await connect(tmp_path, chain, "localhost", ssl_cadata=ROOT.pem)

@@ -1,4 +1,4 @@
-"""A client looks at its cluster again when that has changed, and says what it waits for."""
+"""A client refreshes its metadata when the cluster changes, and logs what it is waiting for."""
 
 import asyncio
 import socket
@@ -49,14 +49,14 @@ async def test_a_broker_is_found_at_its_new_address(
 
 
 @pytest.mark.parametrize("code", [ErrorCode.NONE, ErrorCode.REBOOTSTRAP_REQUIRED])
-async def test_a_broker_without_a_cluster_is_left(
+async def test_client_rebootstraps_when_a_broker_lists_no_cluster(
     scripted: ScriptedCluster, cluster: Cluster, code: ErrorCode
 ) -> None:
     scripted.nodes[0].answers[ApiKey.METADATA] = lambda _: MetadataResponse(error_code=code)
     assert (await cluster.topic(TOPIC, cluster.deadline(30))).partitions
 
 
-async def test_an_epoch_of_a_former_topic_is_given_up(
+async def test_leader_epoch_of_a_deleted_topic_is_dropped(
     scripted: ScriptedCluster, cluster: Cluster
 ) -> None:
     cluster.note_leader_epoch(TOPIC, 0, 4)
@@ -86,12 +86,13 @@ async def test_a_silent_bootstrap_server_does_not_block_the_next(scripted: Scrip
             assert await admin.list_topics() == [TOPIC]
 
 
-async def test_a_broker_that_freezes_is_reported_and_another_is_asked(
+async def test_frozen_broker_is_logged_and_another_broker_is_used(
     scripted: ScriptedCluster, cluster: Cluster, caplog: pytest.LogCaptureFixture
 ) -> None:
     _, port = (await cluster.channel(None, 30)).address
     frozen = next(node for node in scripted.nodes if node.port == port)
     frozen.cluster = ScriptedCluster()
-    frozen.cluster.moved = asyncio.Event().wait  # awaited before every response
+    # The node awaits this before every response, so it never responds.
+    frozen.cluster.moved = asyncio.Event().wait
     await cluster.refresh([TOPIC], cluster.config.request_timeout_s - 1)
     assert f"{port} cannot be reached: no answer" in caplog.text

@@ -1,4 +1,4 @@
-"""The package's public names and errors."""
+"""Tests the package's public names, its lazy imports and the pickling of its errors."""
 
 import pickle
 import subprocess

@@ -1,4 +1,4 @@
-"""Whatever brokers answer or omit: every acknowledged record once, and in order."""
+"""Every acknowledged record is written once and in order, despite errors and lost responses."""
 
 import asyncio
 from collections.abc import Callable
@@ -28,12 +28,12 @@ def producer(scripted: ScriptedCluster, delivery_timeout_ms: float = 20_000) -> 
 
 
 async def send_all(sending: Producer) -> list[int]:
-    """The offsets."""
+    """Send all VALUES and return their offsets."""
     handles = [sending.send(TOPIC, value) for value in VALUES]
     return [(await handle).offset for handle in handles]
 
 
-async def test_the_leader_has_moved(scripted: ScriptedCluster) -> None:
+async def test_producer_follows_a_leader_change(scripted: ScriptedCluster) -> None:
     async with producer(scripted) as sending:
         await sending.send(TOPIC, b"first")
         scripted.leader = 1
@@ -42,7 +42,7 @@ async def test_the_leader_has_moved(scripted: ScriptedCluster) -> None:
     assert scripted.nodes[1].asked[ApiKey.PRODUCE] >= 6
 
 
-async def test_there_is_no_leader_for_a_while(scripted: ScriptedCluster) -> None:
+async def test_producer_waits_for_a_leader(scripted: ScriptedCluster) -> None:
     async with producer(scripted) as sending:
         await sending.send(TOPIC, b"first")
         scripted.leader = -1
@@ -54,7 +54,7 @@ async def test_there_is_no_leader_for_a_while(scripted: ScriptedCluster) -> None
     assert scripted.stored == [b"first", *VALUES]
 
 
-async def test_written_but_the_answer_was_lost(scripted: ScriptedCluster) -> None:
+async def test_lost_response_causes_no_duplicate(scripted: ScriptedCluster) -> None:
     lost = 0
 
     def store_and_hang_up(request: ProduceRequest) -> ProduceResponse | None:
@@ -70,7 +70,7 @@ async def test_written_but_the_answer_was_lost(scripted: ScriptedCluster) -> Non
     assert {header.producer_epoch for header in scripted.batches} == {0}
 
 
-async def test_a_batch_that_times_out_holds_up_those_behind(scripted: ScriptedCluster) -> None:
+async def test_timed_out_batch_is_retried_before_later_batches(scripted: ScriptedCluster) -> None:
     refused = False
 
     def refuse_the_first(request: ProduceRequest) -> ProduceResponse:
@@ -78,7 +78,8 @@ async def test_a_batch_that_times_out_holds_up_those_behind(scripted: ScriptedCl
         if not refused:
             refused = True
             return produced(ErrorCode.REQUEST_TIMED_OUT)
-        return scripted.store(request)  # out of order for what was in flight behind it
+        # The batches that were in flight after the first are now out of order.
+        return scripted.store(request)
 
     scripted.nodes[0].answers[ApiKey.PRODUCE] = refuse_the_first
     async with producer(scripted) as sending:
@@ -87,7 +88,9 @@ async def test_a_batch_that_times_out_holds_up_those_behind(scripted: ScriptedCl
     assert {header.producer_epoch for header in scripted.batches} == {0}
 
 
-async def test_the_broker_has_forgotten_the_producer(scripted: ScriptedCluster) -> None:
+async def test_producer_bumps_its_epoch_when_the_broker_lost_its_state(
+    scripted: ScriptedCluster,
+) -> None:
     async with producer(scripted) as sending:
         await sending.send(TOPIC, b"first")
         scripted.expected.clear()
@@ -115,10 +118,10 @@ async def test_a_refused_batch_leaves_no_gap(scripted: ScriptedCluster) -> None:
     assert scripted.stored == [value for value in VALUES if value not in lost]
 
 
-async def test_behind_a_batch_that_expired_nothing_is_written_twice(
+async def test_batch_after_an_expired_batch_is_not_duplicated(
     scripted: ScriptedCluster,
 ) -> None:
-    """The first batch is written, but never acknowledged; so is the second, before it is told."""
+    """The broker writes both batches, but its responses are lost until the first has expired."""
     silent = True
 
     def store(request: ProduceRequest) -> ProduceResponse | None:
@@ -143,7 +146,7 @@ async def _later(sending: Producer, scripted: ScriptedCluster) -> None:
     sending.post(TOPIC, b"second")
 
 
-async def test_a_topic_that_is_unknown_for_a_while(scripted: ScriptedCluster) -> None:
+async def test_records_wait_for_a_temporarily_unknown_topic(scripted: ScriptedCluster) -> None:
     scripted.topic_error = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     async with producer(scripted) as sending:
         handle = sending.send(TOPIC, b"early", key=b"k")
@@ -162,7 +165,9 @@ async def test_a_topic_that_is_unknown_for_a_while(scripted: ScriptedCluster) ->
     assert scripted.stored[:61] == [b"early", *VALUES]
 
 
-async def test_a_broker_comes_back_with_another_port(scripted: ScriptedCluster) -> None:
+async def test_producer_finds_a_broker_that_restarts_on_another_port(
+    scripted: ScriptedCluster,
+) -> None:
     async with producer(scripted) as sending:
         await sending.send(TOPIC, b"first")
         await scripted.nodes[0].stop()

@@ -1,4 +1,4 @@
-"""What of an answer an application sees: no markers, nothing aborted, nothing from before."""
+"""Buffering a Fetch response skips markers, aborted records and offsets before the position."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from minikafka_client.errors import CorruptData
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import EARLIEST
 
-PLACE = TopicPartition("t", 0)
+PARTITION = TopicPartition("t", 0)
 
 
 def data(offset: int, producer: int, *values: bytes) -> bytes:
@@ -50,7 +50,7 @@ LOG = b"".join(
 
 
 def buffered(answer: PartitionData, offset: int, read_committed: bool) -> PartitionState:
-    state = PartitionState(PLACE, EARLIEST, fetch_offset=offset)
+    state = PartitionState(PARTITION, EARLIEST, fetch_offset=offset)
     buffer_records(state, answer, read_committed=read_committed, check_crcs=True)
     return state
 
@@ -74,7 +74,7 @@ def test_committed_records_only_from_any_offset(offset: int) -> None:
     assert (state.position, state.lag) == (8, 0), "markers and open transactions are no lag"
 
 
-def test_one_producer_aborts_and_commits_in_turn() -> None:
+def test_alternating_aborts_and_commits_of_one_producer() -> None:
     outcomes = [False, False, True, False, True]
     log = b"".join(
         data(2 * index, 7, b"%d" % index) + marker(2 * index + 1, 7, committed)
@@ -85,13 +85,13 @@ def test_one_producer_aborts_and_commits_in_turn() -> None:
     assert taken(buffered(answer, 0, read_committed=True)) == [b"2", b"4"]
 
 
-def test_all_records_without_markers() -> None:
+def test_read_uncommitted_returns_all_records_but_no_markers() -> None:
     answer = PartitionData(records=memoryview(LOG), aborted_transactions=None)
     found = taken(buffered(answer, 1, read_committed=False))
     assert found == [b"plain2", b"aborted", b"committed", b"again"]
 
 
-def test_what_is_sound_comes_before_what_is_damaged() -> None:
+def test_intact_batches_are_delivered_before_a_damaged_one() -> None:
     damaged = bytearray(data(2, -1, b"evil"))
     damaged[-3] ^= 1
     records = memoryview(data(0, -1, b"a", b"b") + bytes(damaged))

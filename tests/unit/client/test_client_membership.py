@@ -1,4 +1,4 @@
-"""A member and a coordinator that moves, is silent, or has thrown the member out."""
+"""Tests a group member whose coordinator moves, stops, or removes the member."""
 
 from collections.abc import Callable
 from typing import Any
@@ -32,16 +32,16 @@ from minikafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRe
 from minikafka.protocol.types import Message
 from minikafka_client import Consumer, TopicPartition
 
-PLACE = TopicPartition(TOPIC, 0)
+PARTITION = TopicPartition(TOPIC, 0)
 
 
 class ScriptedGroup:
-    """A group of one member; `coordinator` is the node that answers for it."""
+    """A scripted group with one member. `coordinator` is the id of its coordinating node."""
 
     def __init__(self, cluster: ScriptedCluster) -> None:
         self.coordinator = 0
         self.joined = 0
-        self.thrown_out = False
+        self.is_removed = False
         self.revoked: list[list[TopicPartition]] = []
         self._cluster = cluster
         of_group: dict[ApiKey, Callable[[Any], Message]] = {
@@ -64,13 +64,13 @@ class ScriptedGroup:
     def heartbeats(self, node: int) -> int:
         return self._cluster.nodes[node].asked[ApiKey.HEARTBEAT]
 
-    async def beats(self, node: int, count: int = 2) -> None:
-        """Wait until a node has got some more heartbeats."""
+    async def wait_for_heartbeats(self, node: int, count: int = 2) -> None:
+        """Wait until a node has received `count` more heartbeats."""
         wanted = self.heartbeats(node) + count
         await self._cluster.until(lambda: self.heartbeats(node) >= wanted)
 
-    async def on_revoked(self, places: list[TopicPartition]) -> None:
-        self.revoked.append(places)
+    async def on_revoked(self, partitions: list[TopicPartition]) -> None:
+        self.revoked.append(partitions)
 
     def _if_coordinator(
         self, node: ScriptedNode, key: ApiKey, answer: Callable[[Any], Message]
@@ -107,8 +107,8 @@ class ScriptedGroup:
         return SyncGroupResponse(assignment=share.assignment)
 
     def _heartbeat(self, request: HeartbeatRequest) -> HeartbeatResponse:
-        if self.thrown_out:
-            self.thrown_out = False
+        if self.is_removed:
+            self.is_removed = False
             return HeartbeatResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID)
         return HeartbeatResponse()
 
@@ -149,35 +149,33 @@ async def test_a_coordinator_that_moves_costs_no_rebalance(
     scripted: ScriptedCluster, group: ScriptedGroup
 ) -> None:
     async with member(scripted, group) as consumer:
-        await group.beats(0)
+        await group.wait_for_heartbeats(0)
         group.coordinator = 1
-        await consumer.commit({PLACE: 5})
+        await consumer.commit({PARTITION: 5})
         assert scripted.nodes[1].asked[ApiKey.OFFSET_COMMIT] == 1
-        await group.beats(1)
-        # It dies; the group is loaded elsewhere.
+        await group.wait_for_heartbeats(1)
+        # The coordinator dies, and the other node takes over the group.
         group.coordinator = 0
         await scripted.nodes[1].stop()
-        await group.beats(0)
-        assert (group.joined, group.revoked, consumer.assignment) == (1, [], [PLACE])
-    assert group.revoked == [[PLACE]]
+        await group.wait_for_heartbeats(0)
+        assert (group.joined, group.revoked, consumer.assignment) == (1, [], [PARTITION])
+    assert group.revoked == [[PARTITION]]
 
 
-async def test_a_member_that_was_thrown_out_joins_again(
-    scripted: ScriptedCluster, group: ScriptedGroup
-) -> None:
+async def test_removed_member_joins_again(scripted: ScriptedCluster, group: ScriptedGroup) -> None:
     async with member(scripted, group) as consumer:
-        await group.beats(0)
-        group.thrown_out = True
+        await group.wait_for_heartbeats(0)
+        group.is_removed = True
         await scripted.until(lambda: group.joined == 2)
-        await group.beats(0)
-        assert group.revoked == [[PLACE]]
-        assert consumer.assignment == [PLACE]
+        await group.wait_for_heartbeats(0)
+        assert group.revoked == [[PARTITION]]
+        assert consumer.assignment == [PARTITION]
 
 
-async def test_a_leader_is_asked_in_its_epoch(
+async def test_fetch_carries_the_current_leader_epoch(
     scripted: ScriptedCluster, group: ScriptedGroup
 ) -> None:
-    """A former leader refuses then, and does not say that the offset is out of range."""
+    """With the epoch, a former leader cannot wrongly report that the offset is out of range."""
     epochs: list[int] = []
 
     def fetch(request: Any) -> FetchResponse:

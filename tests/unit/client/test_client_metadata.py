@@ -1,4 +1,4 @@
-"""What a client believes after brokers have told it different things."""
+"""Tests the client's metadata cache with conflicting and outdated responses."""
 
 from uuid import UUID
 
@@ -38,58 +38,62 @@ def response(*topics: MetadataResponseTopic, brokers: tuple[int, ...] = (1, 2)) 
     return MetadataResponse(brokers=listed, topics=list(topics))
 
 
-def hear(metadata: Metadata, leader: int, epoch: int, topic_id: int = 1, now: float = 0) -> int:
-    """Some broker says so; the leader that the client believes in then."""
+def report_leader(
+    metadata: Metadata, leader: int, epoch: int, topic_id: int = 1, now: float = 0
+) -> int:
+    """Apply a response with this leader and epoch, and return the cached leader afterwards."""
     metadata.update(response(topic(leader, epoch, topic_id)), now, all_topics=True)
     return metadata.topics["t"].partitions[0].leader
 
 
-def test_a_leader_of_an_older_epoch_is_not_believed(metadata: Metadata) -> None:
-    assert hear(metadata, 2, 5) == 2
-    assert hear(metadata, 1, 4) == 2
+def test_leader_of_an_older_epoch_is_ignored(metadata: Metadata) -> None:
+    assert report_leader(metadata, 2, 5) == 2
+    assert report_leader(metadata, 1, 4) == 2
     metadata.update(response(UNKNOWN), 0)
-    assert hear(metadata, 1, 4) == -1
-    assert hear(metadata, 1, 6) == 1
+    assert report_leader(metadata, 1, 4) == -1
+    assert report_leader(metadata, 1, 6) == 1
     assert not metadata.disputed_since
 
 
-def test_an_offset_may_come_before_the_topic(metadata: Metadata) -> None:
+def test_epoch_noted_before_the_topic_is_known_still_applies(metadata: Metadata) -> None:
     metadata.note_leader_epoch("t", 0, 5)
-    assert hear(metadata, 1, 4) == -1
-    assert hear(metadata, 2, 5) == 2
+    assert report_leader(metadata, 1, 4) == -1
+    assert report_leader(metadata, 2, 5) == 2
 
 
-def test_a_record_shows_that_there_is_a_newer_leader(metadata: Metadata) -> None:
-    hear(metadata, 1, 4)
+def test_newer_epoch_of_a_record_invalidates_the_leader(metadata: Metadata) -> None:
+    report_leader(metadata, 1, 4)
     metadata.note_leader_epoch("t", 0, 4)
     assert metadata.problem("t") is None
     metadata.note_leader_epoch("t", 0, 5)
     assert metadata.problem("t") == "t-0: LEADER_NOT_AVAILABLE"
-    assert hear(metadata, 1, 4) == -1
-    assert hear(metadata, 2, 5) == 2
+    assert report_leader(metadata, 1, 4) == -1
+    assert report_leader(metadata, 2, 5) == 2
 
 
 def test_a_lagging_broker_does_not_bring_a_former_topic_back(metadata: Metadata) -> None:
-    hear(metadata, 2, 5)
-    assert hear(metadata, 1, 0, topic_id=2) == 1
-    assert hear(metadata, 2, 5, now=0.5) == 1
-    assert hear(metadata, 2, 5, now=60) == 2, "an id that persists was the newer one after all"
+    report_leader(metadata, 2, 5)
+    assert report_leader(metadata, 1, 0, topic_id=2) == 1
+    assert report_leader(metadata, 2, 5, now=0.5) == 1
+    assert report_leader(metadata, 2, 5, now=60) == 2, (
+        "an id that persists was the newer one after all"
+    )
 
 
-def test_an_epoch_is_given_up_only_when_every_broker_denies_it(metadata: Metadata) -> None:
-    hear(metadata, 1, 0)
+def test_epoch_is_dropped_only_when_every_broker_denies_it(metadata: Metadata) -> None:
+    report_leader(metadata, 1, 0)
     metadata.note_leader_epoch("t", 0, 4)
-    hear(metadata, 1, 0)
+    report_leader(metadata, 1, 0)
     assert metadata.deny_epochs([1, 2], 0.1) == []
     assert metadata.deny_epochs([1], 100) == []
     assert metadata.deny_epochs([1, 2], 2) == [("t", 0)]
-    assert hear(metadata, 1, 0) == 1
+    assert report_leader(metadata, 1, 0) == 1
     metadata.note_leader_epoch("t", 0, 4)
     assert metadata.problem("t") is None
 
 
 def test_an_absent_replica_is_given_time_to_confirm_an_epoch(metadata: Metadata) -> None:
-    hear(metadata, 2, 5)
+    report_leader(metadata, 2, 5)
     metadata.update(response(topic(1, 4), brokers=(1,)), 0)
     assert metadata.deny_epochs([1], 2) == []
     assert metadata.deny_epochs([1], 31) == [("t", 0)]

@@ -1,4 +1,4 @@
-"""Quotas, limits of size, idle connections, resets, and hosts with several addresses."""
+"""Tests quotas, size limits, idle connections, resets, and hosts with several addresses."""
 
 import asyncio
 import socket
@@ -27,7 +27,7 @@ from minikafka_client.config import ClientConfig
 
 
 def edit(scripted: ScriptedCluster, api: ApiKey, **fields: object) -> list[float]:
-    """Set fields of all responses of an API; returns the times of its requests, as they come."""
+    """Set fields in every response of an API, and return a live list of its request times."""
     times: list[float] = []
 
     def answer(request: Any) -> Any:
@@ -61,7 +61,9 @@ async def test_a_throttled_producer_waits(scripted: ScriptedCluster) -> None:
     assert times[1] - times[0] >= 0.29
 
 
-async def test_every_api_is_throttled_and_timeouts_say_so(scripted: ScriptedCluster) -> None:
+async def test_metadata_requests_are_throttled_and_timeouts_name_the_quota(
+    scripted: ScriptedCluster,
+) -> None:
     async with started(scripted) as cluster:
         times = edit(scripted, ApiKey.METADATA, throttle_time_ms=300)
         for _ in range(2):
@@ -71,7 +73,7 @@ async def test_every_api_is_throttled_and_timeouts_say_so(scripted: ScriptedClus
         await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline())
         with pytest.raises(Timeout, match="throttles this client"):
             await cluster.ask(0, MetadataRequest(), MetadataResponse, cluster.deadline(0.05))
-        await cluster.refresh([], 30)  # over another connection
+        await cluster.refresh([], 30)  # This request uses another connection.
         assert len(times) == 2
 
 
@@ -87,7 +89,7 @@ async def test_a_record_that_expires_while_throttled_is_not_sent(scripted: Scrip
 async def test_throttling_does_not_count_against_a_timeout(scripted: ScriptedCluster) -> None:
     async with started(scripted) as cluster:
         channel = await cluster.channel(0, 30)
-        channel._transport.pause_reading()  # the broker seems not to read
+        channel._transport.pause_reading()  # This simulates a broker that has stopped reading.
         body, read = [encode(MetadataRequest(), 12)], decoder(MetadataResponse, 12)
         answer = channel.call_encoded(ApiKey.METADATA, 12, body, read, 0.1)
         channel.note_throttle(30_000)
@@ -97,7 +99,8 @@ async def test_throttling_does_not_count_against_a_timeout(scripted: ScriptedClu
 
 @pytest.mark.parametrize("compression", [None, "gzip"])
 async def test_no_request_exceeds_the_limit(scripted: ScriptedCluster, compression: Any) -> None:
-    client_id, sizes = "c" * 700, []  # more than batches leave room for
+    # The client id is longer than the overhead that batches allow for.
+    client_id, sizes = "c" * 700, []
 
     def store(request: ProduceRequest) -> ProduceResponse:
         sizes.append(15 + len(client_id) + len(encode(request, 12)))
@@ -132,7 +135,9 @@ async def test_an_idle_connection_is_closed_and_not_replaced(scripted: ScriptedC
 
 
 @pytest.mark.parametrize("enabled", [True, False])
-async def test_keepalive_is_sooner_than_a_gateway(scripted: ScriptedCluster, enabled: bool) -> None:
+async def test_keepalive_option_enables_probes_after_a_minute(
+    scripted: ScriptedCluster, enabled: bool
+) -> None:
     async with started(scripted, socket_keepalive_enable=enabled) as cluster:
         sock = (await cluster.channel(0, 30))._transport.get_extra_info("socket")
         assert bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)) == enabled
@@ -145,7 +150,7 @@ async def test_keepalive_is_sooner_than_a_gateway(scripted: ScriptedCluster, ena
 def test_a_request_just_after_a_reset_fails_as_lost(
     new_loop: Callable[[], Any], size: int, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """A loop learns of it a turn before it tells the protocol."""
+    """The event loop detects a reset one iteration before it calls `connection_lost`."""
 
     async def main() -> None:
         loop, failures = asyncio.get_running_loop(), []
@@ -215,7 +220,7 @@ def test_records_survive_resets_at_any_byte(new_loop: Callable[[], Any]) -> None
     assert scripted.stored == values
 
 
-async def test_a_silent_address_does_not_hide_the_next(
+async def test_next_ip_address_is_tried_after_a_silent_one(
     scripted: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     port = scripted.nodes[0].port
@@ -231,7 +236,9 @@ async def test_a_silent_address_does_not_hide_the_next(
             assert await admin.list_topics() == [TOPIC]
 
 
-async def test_with_zookeeper_the_controller_is_asked_itself(scripted: ScriptedCluster) -> None:
+async def test_not_controller_redirects_the_request_to_the_controller(
+    scripted: ScriptedCluster,
+) -> None:
     edit(scripted, ApiKey.METADATA, controller_id=1)
     for node, code in zip(scripted.nodes, (ErrorCode.NOT_CONTROLLER, ErrorCode.NONE), strict=True):
         response = DeleteTopicsResponse(responses=[DeletableTopicResult(error_code=code)])

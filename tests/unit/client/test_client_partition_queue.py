@@ -24,7 +24,7 @@ def take_all(queue: PartitionQueue) -> list[ProducerBatch]:
     return [queue.take(LEADER) for _ in iter(queue.peek, None)]
 
 
-def test_retries_and_parts_keep_order_and_numbers() -> None:
+def test_retried_and_split_batches_keep_order_and_sequence_numbers() -> None:
     queue = queue_with(3, 2, 1)
     first, second = queue.take(LEADER), queue.take(LEADER)
     queue.requeue(first)

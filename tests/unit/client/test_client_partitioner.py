@@ -1,4 +1,4 @@
-"""Keys go where Java's producer sends them; the hashes are those of Kafka's own test."""
+"""Keys map to the same partitions as in Java's producer. The hashes come from Kafka's tests."""
 
 from random import Random
 
@@ -19,18 +19,18 @@ from minikafka_client.producer.partitioner import KeyHashes, murmur2, other_part
         (b"abc", 479470107),
     ],
 )
-def test_hashes_are_javas(key: bytes, signed: int) -> None:
+def test_murmur2_matches_the_java_client(key: bytes, signed: int) -> None:
     assert murmur2(key) == signed & 0xFFFFFFFF
 
 
-def test_keys_go_where_aiokafka_sends_them_also_when_remembered() -> None:
+def test_cached_and_uncached_keys_get_aiokafkas_partition() -> None:
     random, hashes, partitions = Random(0), KeyHashes(), list(range(12))
     keys = [random.randbytes(length) for length in range(140) for _ in range(5)]
     expected = [DefaultPartitioner()(key, partitions, partitions) for key in keys]
     assert [hashes[key] % 12 for key in keys * 2] == expected * 2
 
 
-def test_neither_many_nor_long_keys_are_kept() -> None:
+def test_hash_cache_is_bounded_and_skips_long_keys() -> None:
     hashes = KeyHashes()
     for key in (b"k" * 65, *(b"%d" % number for number in range(70_000)), b"l" * 65):
         assert hashes[key] >= 0
@@ -38,7 +38,7 @@ def test_neither_many_nor_long_keys_are_kept() -> None:
     assert max(map(len, hashes)) == 5
 
 
-def test_another_partition_is_another_one_if_there_is_any() -> None:
+def test_other_partition_differs_from_the_current_one_if_possible() -> None:
     random = Random(1)
     assert all(other_partition(random, [0, 1, 2], 1) != 1 for _ in range(50))
     assert other_partition(random, [4], 4) == 4

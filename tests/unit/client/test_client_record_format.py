@@ -1,4 +1,4 @@
-"""What the producer encodes and the consumer decodes, held against aiokafka's own Python code."""
+"""Compares the SDK's record encoding and decoding with aiokafka's pure Python implementation."""
 
 from random import Random
 
@@ -15,7 +15,7 @@ from minikafka_client import FetchedBatch
 from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
 from minikafka_client.producer.record import check_headers
 
-# Around the lengths at which a varint grows, or leaves the table.
+# These lengths are near the points where a varint grows or exceeds the lookup table.
 LENGTHS = (None, 0, 1, 14, 50, 63, 64, 300, 1023, 1024, 8191, 8192)
 NAMES = ("", "sent", "größe", "n" * 64, "n" * 1024)
 SHAPES = [(1, LENGTHS), (2, LENGTHS), (200, LENGTHS), (8200, LENGTHS[:4])]

@@ -1,4 +1,4 @@
-"""SASL without a real broker, and the checks of the security options."""
+"""Tests SASL without a real broker, and the validation of the security options."""
 
 import asyncio
 import threading
@@ -28,7 +28,9 @@ USER = {"sasl_username": "user", "sasl_password": "pencil"}
 @pytest.mark.parametrize(
     ("final", "outcome"), [(SIGNATURE, StopIteration), (b"v=", AuthenticationFailed)]
 )
-def test_scram_proves_the_password_both_ways(final: bytes, outcome: type[Exception]) -> None:
+def test_scram_authenticates_the_client_and_the_broker(
+    final: bytes, outcome: type[Exception]
+) -> None:
     exchange = Scram("SCRAM-SHA-256", "user", "pencil").exchange(NONCE)
     assert next(exchange) == b"n,,n=user,r=" + NONCE.encode()
     assert exchange.send(CHALLENGE).endswith(PROOF)
@@ -67,7 +69,9 @@ def test_secrets_stay_out_of_reprs() -> None:
     assert "pencil" not in repr((security, OAuthToken("pencil")))
 
 
-async def test_a_session_is_renewed_in_place_and_in_order(scripted: ScriptedCluster) -> None:
+async def test_reauthentication_keeps_the_connection_and_the_order(
+    scripted: ScriptedCluster,
+) -> None:
     calls = 0
 
     async def provider() -> OAuthToken:

@@ -1,9 +1,9 @@
-"""Which replica a consumer reads a partition from."""
+"""Tests how a consumer remembers the preferred read replica of a partition."""
 
 from minikafka_client.consumer.nearest import NOBODY, NearestReplicas
 from minikafka_client.fetched import TopicPartition
 
-PLACE = TopicPartition("orders", 0)
+PARTITION = TopicPartition("orders", 0)
 OTHER = TopicPartition("orders", 1)
 
 
@@ -11,23 +11,23 @@ class Clock:
     now_s = 100.0
 
 
-def test_advice_is_good_for_a_while() -> None:
+def test_preferred_replica_expires() -> None:
     clock = Clock()
     nearest = NearestReplicas(300, lambda: clock.now_s)
-    assert nearest.of(PLACE) == NOBODY
-    nearest.advise(PLACE, 2)
-    assert (nearest.of(PLACE), nearest.of(OTHER)) == (2, NOBODY)
+    assert nearest.of(PARTITION) == NOBODY
+    nearest.advise(PARTITION, 2)
+    assert (nearest.of(PARTITION), nearest.of(OTHER)) == (2, NOBODY)
     clock.now_s += 299
-    assert nearest.of(PLACE) == 2
+    assert nearest.of(PARTITION) == 2
     clock.now_s += 1
-    assert nearest.of(PLACE) == NOBODY
-    assert not nearest.forget(PLACE)
+    assert nearest.of(PARTITION) == NOBODY
+    assert not nearest.forget(PARTITION)
 
 
-def test_a_replica_that_failed_is_forgotten_once() -> None:
+def test_forget_clears_the_preferred_replica() -> None:
     nearest = NearestReplicas(300, lambda: 0.0)
-    nearest.advise(PLACE, 0)
-    assert nearest.of(PLACE) == 0
-    assert nearest.forget(PLACE)
-    assert not nearest.forget(PLACE)
-    assert nearest.of(PLACE) == NOBODY
+    nearest.advise(PARTITION, 0)
+    assert nearest.of(PARTITION) == 0
+    assert nearest.forget(PARTITION)
+    assert not nearest.forget(PARTITION)
+    assert nearest.of(PARTITION) == NOBODY

@@ -1,4 +1,4 @@
-"""Who waits for a broker learns early which one, and why it does not come."""
+"""A client that cannot reach a broker reports the address and the reason early."""
 
 import logging
 import socket

@@ -1,4 +1,4 @@
-"""What a worker makes of a ShareFetch response: above all, a record is never called a gap."""
+"""Tests decoding a ShareFetch response. Above all, a record is never acknowledged as a gap."""
 
 import pytest
 
@@ -43,7 +43,7 @@ def test_only_acquired_offsets_count_and_holes_and_markers_are_gaps():
     ],
     ids=["crc", "cut short", "magic"],
 )
-def test_what_cannot_be_read_is_released(damage):
+def test_unreadable_records_are_released(damage):
     records, others, error = read(batch(0, 2) + damage(batch(2, 2)), (0, 3, 1))
     assert [each.offset for each in records] == [0, 1]
     assert others == {2: RELEASE, 3: RELEASE}
@@ -51,5 +51,5 @@ def test_what_cannot_be_read_is_released(damage):
 
 
 def test_acknowledgements_are_runs_of_one_type():
-    told = {4: ACCEPT, 0: ACCEPT, 1: ACCEPT, 2: GAP}
-    assert acknowledgement_ranges(told) == [[0, 1, ACCEPT], [2, 2, GAP], [4, 4, ACCEPT]]
+    acknowledgements = {4: ACCEPT, 0: ACCEPT, 1: ACCEPT, 2: GAP}
+    assert acknowledgement_ranges(acknowledgements) == [[0, 1, ACCEPT], [2, 2, GAP], [4, 4, ACCEPT]]

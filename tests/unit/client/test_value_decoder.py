@@ -1,4 +1,4 @@
-"""Cutting values out of a batch gives what decoding whole records gives."""
+"""Extracting only the values of a batch gives the same values as decoding whole records."""
 
 from contextlib import suppress
 from random import Random
@@ -26,14 +26,14 @@ def runs(random: Random) -> list[Fields]:
     return records
 
 
-def test_any_mix_of_layouts() -> None:
+def test_values_are_decoded_for_any_mix_of_record_layouts() -> None:
     for seed in range(200):
         records = runs(Random(seed))
         body = build_batch(records)[HEADER_BYTES:]
         assert decode_values(body, len(records)) == [each[2] for each in records], seed
 
 
-def test_damage_is_refused_or_read_as_whole_records_are() -> None:
+def test_damaged_batch_gives_none_or_the_full_decoders_values() -> None:
     sound = build_batch([(0, b"k", b"value", ())] * 20)
     for at in range(HEADER_BYTES, len(sound)):
         for bit in (1, 2, 0x80):

@@ -1,4 +1,4 @@
-"""A stand-in for a registry, and a client of it."""
+"""Provides a fake schema registry and a client that is connected to it."""
 
 from collections.abc import AsyncIterator
 

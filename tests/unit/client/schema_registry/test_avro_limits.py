@@ -1,4 +1,4 @@
-"""A payload's indexes, counts and depth are not believed."""
+"""The Avro deserializer checks a payload's union indexes, item counts and nesting depth."""
 
 import json
 from typing import Any
@@ -40,14 +40,16 @@ REFUSED: dict[str, tuple[Any, bytes, str]] = {
 
 
 @pytest.mark.parametrize("case", REFUSED)
-async def test_refused(server: StandIn, registry: SchemaRegistry, case: str) -> None:
+async def test_invalid_data_is_rejected(
+    server: StandIn, registry: SchemaRegistry, case: str
+) -> None:
     schema, payload, reason = REFUSED[case]
     data = framed(server.add("t-value", json.dumps(schema)), payload)
     with pytest.raises(ValueError, match=reason):
         await read(AvroDeserializer(registry), data)
 
 
-async def test_each_payload_and_each_sibling_has_the_whole_depth(
+async def test_depth_limit_resets_for_each_payload_and_sibling(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     schema_id = server.add("t-value", json.dumps(record("R", a=CHAIN, b="Link", c=array("null"))))

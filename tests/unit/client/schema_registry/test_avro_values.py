@@ -1,4 +1,4 @@
-"""What Avro's specification allows is written and read, and comes back as it was."""
+"""Every value that the Avro specification allows survives a round trip unchanged."""
 
 import json
 from datetime import UTC, date, datetime, timedelta
@@ -15,7 +15,7 @@ from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializ
 
 
 def record(name: str, /, **fields: Any) -> dict[str, Any]:
-    """A field is its type, or (type, default)."""
+    """Return a record schema. Each field is given as its type or as (type, default)."""
     declared = [
         {"name": field, **dict(zip(("type", "default"), kind, strict=True))}
         if isinstance(kind, tuple)
@@ -120,7 +120,9 @@ WRITTEN: dict[str, tuple[Any, Any, bytes, Any]] = {  # schema, value, payload, v
 
 
 @pytest.mark.parametrize("case", WRITTEN)
-async def test_written_and_read(registry: SchemaRegistry, case: str) -> None:
+async def test_value_round_trips_with_the_expected_encoding(
+    registry: SchemaRegistry, case: str
+) -> None:
     schema, value, payload, as_read = WRITTEN[case]
     data = await write(AvroSerializer(registry, schema), value)
     assert data[5:] == payload
@@ -146,10 +148,12 @@ async def test_written_and_read(registry: SchemaRegistry, case: str) -> None:
         (MONEY, Decimal("1E+2"), "does not fit a decimal"),
         (MONEY, Decimal("NaN"), "does not fit a decimal"),
         (record("Q", y="boolean"), {}, "no value and no default for y"),
-        (record("Q", y=("string", None)), {}, "the default None is no string"),
+        (record("Q", y=("string", None)), {}, "the default None is not a valid string"),
     ],
 )
-async def test_refused(registry: SchemaRegistry, schema: Any, value: Any, reason: str) -> None:
+async def test_invalid_data_is_rejected(
+    registry: SchemaRegistry, schema: Any, value: Any, reason: str
+) -> None:
     with pytest.raises(ValueError, match=reason):
         await write(AvroSerializer(registry, record("R", x=schema)), {"x": value})
 
@@ -196,7 +200,9 @@ RESOLVED: dict[str, tuple[Any, bytes, Any, Any]] = {  # writer, payload, reader,
 
 
 @pytest.mark.parametrize("case", RESOLVED)
-async def test_resolved(server: StandIn, registry: SchemaRegistry, case: str) -> None:
+async def test_writer_schema_is_resolved_to_the_reader_schema(
+    server: StandIn, registry: SchemaRegistry, case: str
+) -> None:
     writer, payload, reader, value = RESOLVED[case]
     data = framed(server.add("t-value", json.dumps(writer)), payload)
     assert repr(await read(AvroDeserializer(registry, json.dumps(reader)), data)) == repr(value)
@@ -214,7 +220,7 @@ async def test_resolved(server: StandIn, registry: SchemaRegistry, case: str) ->
         ("Missing", b"", "long", "unknown type Missing"),
     ],
 )
-async def test_not_resolved(
+async def test_incompatible_reader_schema_raises(
     server: StandIn, registry: SchemaRegistry, writer: Any, payload: bytes, reader: Any, reason: str
 ) -> None:
     data = framed(server.add("t-value", json.dumps(writer)), payload)
@@ -222,7 +228,9 @@ async def test_not_resolved(
         await read(AvroDeserializer(registry, json.dumps(reader)), data)
 
 
-async def test_records_of_one_shape_are_told_apart(registry: SchemaRegistry) -> None:
+async def test_return_record_name_distinguishes_records_of_the_same_shape(
+    registry: SchemaRegistry,
+) -> None:
     schema = [record("Created", id="long"), record("Deleted", id="long")]
     data = await write(AvroSerializer(registry, schema), event := ("Deleted", {"id": 1}))
     assert await read(AvroDeserializer(registry, return_record_name=True), data) == event
@@ -240,7 +248,7 @@ async def test_references_that_each_declare_a_shared_type(
     assert await read(AvroDeserializer(registry), data) == value
 
 
-async def test_an_applications_logical_type(
+async def test_custom_logical_type_is_applied(
     registry: SchemaRegistry, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(LOGICAL_WRITERS, "string-json", lambda value, _: json.dumps(value))

@@ -1,4 +1,4 @@
-"""JSON Schema by its drafts: what is valid passes, what is not is refused, nothing is fetched."""
+"""Tests JSON Schema validation in each draft, and that remote schemas are never downloaded."""
 
 import json
 from typing import Any
@@ -45,7 +45,9 @@ CASES: dict[str, tuple[Any, Any, Any]] = {  # schema, valid, not valid
 
 
 @pytest.mark.parametrize("case", CASES)
-async def test_validation(registry: SchemaRegistry, case: str) -> None:
+async def test_valid_document_passes_and_invalid_one_raises(
+    registry: SchemaRegistry, case: str
+) -> None:
     schema, valid, invalid = CASES[case]
     serializer, deserializer = (
         JsonSchemaSerializer(registry, schema),
@@ -101,6 +103,6 @@ async def test_validation_can_be_turned_off(server: StandIn, registry: SchemaReg
         await read(deserializer, b"1")
 
 
-async def test_a_schema_that_is_not_valid(registry: SchemaRegistry) -> None:
+async def test_invalid_json_schema_is_rejected(registry: SchemaRegistry) -> None:
     with pytest.raises(ConfigError, match="not valid"):
         JsonSchemaSerializer(registry, {"type": "nothing"})

@@ -1,4 +1,4 @@
-"""Message indexes count in the registry's file, and imports become references."""
+"""Protobuf message indexes refer to the registered file, and imports become schema references."""
 
 from typing import Any
 
@@ -56,7 +56,7 @@ Order, Line, Refund = map(message_class, ("shop.Order", "shop.Order.Line", "shop
     ("kind", "indexes"), [(Refund, b"\0"), (Order, b"\2\2"), (Line, b"\4\2\0")]
 )
 @pytest.mark.parametrize("is_passed_on", [False, True])
-async def test_indexes_in_the_latest_version(
+async def test_message_indexes_follow_the_latest_registered_file(
     server: StandIn, registry: SchemaRegistry, kind: Any, indexes: bytes, is_passed_on: bool
 ) -> None:
     latest = server.add("t-value", TEXT, "PROTOBUF")
@@ -79,7 +79,7 @@ async def test_normalizing_drops_the_types_of_maps(
     assert await read(ProtobufDeserializer(Line, registry=registry), data) == Line()
 
 
-async def test_a_latest_version_without_the_message(
+async def test_latest_version_without_the_message_type_raises(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     server.add("t-value", "message Other {}", "PROTOBUF")
@@ -87,7 +87,7 @@ async def test_a_latest_version_without_the_message(
         await write(ProtobufSerializer(registry, Order, use_latest_version=True), Order())
 
 
-async def test_imports_in_a_context_of_a_lagging_node() -> None:
+async def test_imports_are_registered_in_the_context_despite_a_lagging_node() -> None:
     bill = message_class("Bill")
     async with standing_in(max_lag_ms=60_000) as (server, registry):
         server.lagging_reads = 1
@@ -105,7 +105,7 @@ async def test_imports_in_a_context_of_a_lagging_node() -> None:
     } == {f":.c:{text}": [], ":.c:left": [text], ":.c:bills": ["left", text]}
 
 
-async def test_another_type_is_not_read_in_silence(
+async def test_record_of_another_type_raises_or_warns(
     registry: SchemaRegistry, caplog: pytest.LogCaptureFixture
 ) -> None:
     serializer = ProtobufSerializer(registry, Refund)
@@ -124,7 +124,7 @@ async def test_another_type_is_not_read_in_silence(
 
 
 @pytest.mark.parametrize("payload", [b"", b"\1", b"\2\1", b"\x7e\0", b"\xff" * 6])
-def test_bad_indexes(payload: bytes) -> None:
+def test_malformed_message_indexes_raise(payload: bytes) -> None:
     with pytest.raises(ValueError, match="not written by a Protobuf serializer"):
         ProtobufDeserializer(Order)(bytes(5) + payload)
 

@@ -1,4 +1,4 @@
-"""Which schema an id stands for: contexts, lagging nodes, deleted versions, ids in headers."""
+"""Tests schema lookups with contexts, lagging nodes, deleted versions and ids in headers."""
 
 import asyncio
 from typing import Any
@@ -26,7 +26,9 @@ def record(name: str, **types: Any) -> dict[str, Any]:
     return {"type": "record", "name": name, "fields": fields}
 
 
-async def test_one_id_in_several_contexts(server: StandIn, registry: SchemaRegistry) -> None:
+async def test_schema_id_is_resolved_in_the_topics_context(
+    server: StandIn, registry: SchemaRegistry
+) -> None:
     server.add("a-value", record("A", a="long"))
     server.add(":.linked:b-value", record("B", b="long"))
     server.add(":.other:b-value", record("C", c="long"))
@@ -43,7 +45,7 @@ async def test_one_id_in_several_contexts(server: StandIn, registry: SchemaRegis
     assert await read(by_record, data, "b") == {"a": 1}
 
 
-async def test_references_lie_in_their_referrers_context(
+async def test_references_are_resolved_in_the_referrers_context(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     for context, field in (("", "wrong"), (":.linked:", "right")):
@@ -56,7 +58,9 @@ async def test_references_lie_in_their_referrers_context(
     assert await write(serializer, {"leaf": {"right": 1}}) == data
 
 
-async def test_deleted_references(server: StandIn, registry: SchemaRegistry) -> None:
+async def test_soft_deleted_references_are_found_and_never_cached(
+    server: StandIn, registry: SchemaRegistry
+) -> None:
     server.add("inner", record("Inner", old="long"))["deleted"] = True
     first = server.add("t-value", record("Outer", x="Inner"), references=[INNER])
     assert await read(AvroDeserializer(registry), framed(first, b"\2")) == {"x": {"old": 1}}
@@ -79,14 +83,14 @@ async def test_a_lagging_node_is_waited_for() -> None:
         )
 
 
-async def test_the_other_nodes_are_asked(server: StandIn) -> None:
+async def test_not_found_is_retried_on_the_other_nodes(server: StandIn) -> None:
     async with standing_in() as (ahead, _):
         data = framed(ahead.add("t-value", '"long"'), b"\2")
         registry = SchemaRegistry([server.url, ahead.url], max_lag_ms=0)
         assert await read(AvroDeserializer(registry), data) == 1
 
 
-async def test_an_unknown_id_is_asked_for_again_but_not_for_each_record(
+async def test_unknown_id_is_retried_but_not_for_each_record(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     deserializer, context = AvroDeserializer(registry), SerializationContext("t", "value")
@@ -129,7 +133,7 @@ async def test_schema_ids_in_headers(server: StandIn, registry: SchemaRegistry) 
         await consume(b"\0\0\0\2\2", b"\0\0")
 
 
-async def test_a_guid_before_its_time_is_the_records_fault_and_a_wrong_url_is_not(
+async def test_unsupported_guid_fails_the_record_but_a_wrong_url_fails_the_lookup(
     server: StandIn, registry: SchemaRegistry
 ) -> None:
     server.knows_guids = False
@@ -139,7 +143,9 @@ async def test_a_guid_before_its_time_is_the_records_fault_and_a_wrong_url_is_no
         await read(AvroDeserializer(SchemaRegistry(f"{server.url}wrong")), b"\1" * 20)
 
 
-async def test_a_schema_of_another_format(server: StandIn, registry: SchemaRegistry) -> None:
+async def test_schema_of_another_format_is_rejected(
+    server: StandIn, registry: SchemaRegistry
+) -> None:
     data = framed(server.add("t-value", {"type": "string"}, "JSON"), b"\0")
     with pytest.raises(ValueError, match="written as JSON"):
         await read(AvroDeserializer(registry), data)
@@ -147,7 +153,7 @@ async def test_a_schema_of_another_format(server: StandIn, registry: SchemaRegis
         await write(AvroSerializer(registry, use_latest_version=True), "")
 
 
-async def test_rules_are_not_ignored_in_silence(
+async def test_unapplied_data_contract_rules_are_logged(
     server: StandIn, registry: SchemaRegistry, caplog: pytest.LogCaptureFixture
 ) -> None:
     server.add("t-value", '"string"')["ruleSet"] = {"domainRules": [{"name": "encryptPII"}]}

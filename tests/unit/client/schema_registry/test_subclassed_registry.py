@@ -1,4 +1,4 @@
-"""A subclass that answers from elsewhere is asked, in the forms that 0.2.0 had."""
+"""Serializers work with a `SchemaRegistry` subclass that has the method signatures of 0.2.0."""
 
 import json
 
@@ -43,7 +43,7 @@ class WithOwnReferences(InMemory):
         return {"Money": MONEY}
 
 
-async def test_serializers_ask_the_subclass():
+async def test_serializers_use_the_methods_of_a_registry_subclass():
     for registry in (InMemory(), WithOwnReferences()):
         order = {"price": {"cents": 5}}
         data = (await AvroSerializer(registry, ORDER).bind(CONTEXT))(order)
