@@ -22,8 +22,7 @@ T = TypeVar("T")
 
 
 class TopicPartition(NamedTuple):
-    """A partition of a topic. Methods that take one also accept a plain tuple unless typed
-    otherwise.
+    """A partition of a topic. It compares equal to a plain `(topic, partition)` tuple.
 
     Attributes:
         topic: The name of the topic.

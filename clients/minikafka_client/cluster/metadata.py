@@ -20,7 +20,7 @@ from minikafka.protocol.messages.metadata import (
 )
 
 PROPAGATION_S: Final = 1.0
-"""The time within which brokers that are connected to the controller learn of a change."""
+"""The time within which a metadata change reaches all brokers that are online."""
 _ABSENT_REPLICA_S: Final = 30.0
 """How long a disputed epoch is kept while a replica that might confirm it is offline."""
 _DELETED_TOPICS_KEPT: Final = 1024

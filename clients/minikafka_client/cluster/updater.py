@@ -32,7 +32,9 @@ _ALL_TOPICS_MAX_AGE_S: Final = 5.0
 """The refresh interval for pattern subscriptions, which find new topics only by refreshing."""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
 _RELIABLE_EPOCHS_SINCE: Final = 9
-"""Before Kafka 2.4 brokers report outdated leader epochs during a reassignment (KAFKA-9212)."""
+"""The first Metadata version with reliable leader epochs. Brokers before Kafka 2.4 report
+outdated epochs during a reassignment (KAFKA-9212).
+"""
 
 Topics = frozenset[str] | None
 Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[MetadataResponse]]

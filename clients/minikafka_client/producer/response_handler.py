@@ -37,7 +37,7 @@ _SIZE_SETTINGS: Final = {
     ErrorCode.RECORD_LIST_TOO_LARGE: "the topic's segment.bytes",
 }
 _WARN_AFTER_S: Final = 1.0
-"""Retries are logged only after this long, because short ones are normal when a leader moves."""
+"""A batch's retries are logged only after this long, because a leader change causes brief ones."""
 
 
 class ResponseHandler:
@@ -62,7 +62,7 @@ class ResponseHandler:
     def handle(
         self, queue: PartitionQueue, batch: ProducerBatch, response: PartitionProduceResponse
     ) -> None:
-        """Act on the broker's response for a batch in flight."""
+        """Complete, retry or fail an in-flight batch according to the broker's response."""
         if response.error_code not in _WRITTEN:
             queue.requeue(batch)
             if not batch.done:
@@ -77,7 +77,7 @@ class ResponseHandler:
         self.acknowledge(queue, batch)
 
     def acknowledge(self, queue: PartitionQueue, batch: ProducerBatch) -> None:
-        """Complete a batch in flight as written."""
+        """Mark an in-flight batch as successfully written and complete it."""
         queue.acknowledged(batch)
         self._warned.discard(queue)
         self._sent_records.value += batch.record_count

@@ -37,7 +37,7 @@ from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.response_handler import ResponseHandler
 
 _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
-"""The contents of one request, by (topic, partition)."""
+"""The batches of one Produce request with their queues, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 8 << 20
 """The request size limit if `max_request_bytes` is not set. A single batch may exceed it."""

@@ -83,7 +83,7 @@ class ServiceLoop(ABC):
             ClientError: The service could not start, or hit an error that is not retriable.
         """
         if self._state != "new":
-            raise Closed("a Service runs only once")
+            raise Closed("a Service runs only once: create a new one to run again")
         self._state, self._loop = "starting", asyncio.get_running_loop()
         try:
             with _on_signals(self._stop_signals, self._signalled):

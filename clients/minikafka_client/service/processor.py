@@ -143,7 +143,7 @@ class RecordProcessor:
         job.backoff = job.backoff or Backoff(self._random, retry.backoff_ms, retry.backoff_max_ms)
         job.obstacle, delay_s = reason, job.backoff.next_delay_s()
         self._retried.value += 1
-        logger.warning("retrying in %.1f s: %s", delay_s, reason)
+        logger.warning("retrying the record in %.1f s: %s", delay_s, reason)
         return delay_s
 
     async def _handle(self, job: Work) -> None:

@@ -18,7 +18,7 @@ class Work:
     record: ConsumerRecord
     attempts: int = 0
     started: float = inf
-    """The loop time of the first attempt."""
+    """The event loop time at which the handler was first called for the record."""
     backoff: Backoff | None = None
     failure: ClientError | None = None
     """The error that ended the attempts. Once it is set, only the dead letter remains to be

@@ -65,7 +65,7 @@ class Locks:
         self.renewal_due = min(self.renewal_due, now + self.duration_s / 3)
 
     def unlock(self, held: Held) -> None:
-        """Forget the lock, if there is one."""
+        """Stop tracking the record's lock, if it has one."""
         self._ends.pop(held, None)
 
     def lose_all(self) -> None:
@@ -105,7 +105,7 @@ class Holdings:
 
     @property
     def has_waiting(self) -> bool:
-        """Whether `hand_out` may return a record."""
+        """Whether acquired records are waiting to be returned to the application."""
         return bool(self._waiting)
 
     def add(

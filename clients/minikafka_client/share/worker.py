@@ -60,7 +60,7 @@ class Worker:
         self.routing_due.set()
 
     def back_off(self, partition: SharePartition, error: ClientError) -> None:
-        """Leave a partition out of fetches for a while."""
+        """Exclude a failing partition from fetches until its backoff has passed."""
         config = self.cluster.config
         delay_ms = config.retry_backoff_ms if error.retriable else config.retry_backoff_max_ms
         self.retry_at[partition] = self.now() + delay_ms / 1000
