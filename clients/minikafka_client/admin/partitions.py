@@ -1,4 +1,4 @@
-"""Partitions, for the admin client: their records, offsets, leaders, replicas and producers."""
+"""The admin client's methods for the records, offsets, leaders and producers of partitions."""
 
 from __future__ import annotations
 
@@ -31,78 +31,148 @@ from minikafka_client.admin.types import (
 from minikafka_client.errors import ClientError
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import FoundOffset, list_offsets, try_list_offsets
+from minikafka_client.options.renamed import accepts_old_keyword
 
 _PREFERRED, _UNCLEAN = 0, 1
 _NO_ELECTION: Final = (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED)
 
 
 class PartitionAdmin(AdminCalls):
-    """Part of `Admin`. Each call raises BrokerError, Timeout."""
+    """The partition methods of `Admin`."""
 
     async def delete_records(
         self, before: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """Delete the records before an offset (-1: all); the first offsets that are left."""
+        """Delete the oldest records of partitions, one partition after another.
+
+        Args:
+            before: For each partition, the first offset to keep. Pass -1 to delete all records up
+                to the high watermark.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The new log start offset of each partition.
+
+        Raises:
+            BrokerError: The request for a partition was rejected. Records of earlier partitions in
+                `before` have already been deleted.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         found: dict[TopicPartition, int] = {}
-        for place, offset in before.items():
-            found[place] = await self._delete_before(TopicPartition(*place), offset, deadline)
+        for topic_partition, offset in before.items():
+            found[topic_partition] = await self._delete_before(
+                TopicPartition(*topic_partition), offset, deadline
+            )
         return found
 
-    async def _delete_before(self, place: TopicPartition, offset: int, deadline: float) -> int:
+    async def _delete_before(
+        self, topic_partition: TopicPartition, offset: int, deadline: float
+    ) -> int:
         topic = DeleteRecordsTopic(
-            name=place.topic,
-            partitions=[DeleteRecordsPartition(partition_index=place.partition, offset=offset)],
+            name=topic_partition.topic,
+            partitions=[
+                DeleteRecordsPartition(partition_index=topic_partition.partition, offset=offset)
+            ],
         )
         request = DeleteRecordsRequest(topics=[topic], timeout_ms=self._broker_ms(deadline))
 
         def read(answer: DeleteRecordsResponse) -> int:
             ((result,),) = [each.partitions for each in answer.topics]
-            check(result.error_code, f"{place.topic}-{place.partition}")
+            check(result.error_code, f"{topic_partition.topic}-{topic_partition.partition}")
             return result.low_watermark
 
-        return await self._ask(request, DeleteRecordsResponse, read, deadline, leader_of=place)
+        return await self._ask(
+            request, DeleteRecordsResponse, read, deadline, leader_of=topic_partition
+        )
 
+    @accepts_old_keyword("asked", "timestamps")
     async def list_offsets(
-        self, asked: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
+        self, timestamps: Mapping[TopicPartition, int], *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, FoundOffset]:
-        """Offsets for timestamps (ms), or LATEST, EARLIEST, MAX_TIMESTAMP of `offsets`."""
-        deadline = self._deadline(timeout_ms)
-        places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
-        await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
-        return await list_offsets(self._cluster, places, deadline)
+        """Look up an offset in each of the given partitions.
 
+        Args:
+            timestamps: For each partition, a time in milliseconds since the epoch, or one of
+                `EARLIEST`, `LATEST` and `MAX_TIMESTAMP`.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The result for each partition. For a time, this is the first record at or after that
+            time, or offset -1 if there is no such record.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
+        deadline = self._deadline(timeout_ms)
+        queries = {
+            TopicPartition(*topic_partition): stamp for topic_partition, stamp in timestamps.items()
+        }
+        await self._cluster.refresh({each.topic for each in queries}, self._remaining(deadline))
+        return await list_offsets(self._cluster, queries, deadline)
+
+    @accepts_old_keyword("asked", "timestamps")
     async def try_list_offsets(
         self,
-        asked: Mapping[TopicPartition, int],
+        timestamps: Mapping[TopicPartition, int],
         *,
         read_committed: bool = False,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, FoundOffset | ClientError]:
-        """As `list_offsets`, but a partition that fails has its error, and the others their offset.
+        """Look up offsets like `list_offsets`, but return errors instead of raising them.
 
-        With `read_committed` the end of a log is its last stable offset.
+        Args:
+            timestamps: For each partition, a time in milliseconds since the epoch, or one of
+                `EARLIEST`, `LATEST` and `MAX_TIMESTAMP`.
+            read_committed: Whether `LATEST` means the last stable offset instead of the high
+                watermark.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            For each partition, either its offset or the error that prevented the lookup.
+
+        Raises:
+            Timeout: The topics' metadata could not be fetched within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
-        places = {TopicPartition(*place): stamp for place, stamp in asked.items()}
-        await self._cluster.refresh({each.topic for each in places}, self._remaining(deadline))
-        return await try_list_offsets(self._cluster, places, deadline, int(read_committed))
+        queries = {
+            TopicPartition(*topic_partition): stamp for topic_partition, stamp in timestamps.items()
+        }
+        await self._cluster.refresh({each.topic for each in queries}, self._remaining(deadline))
+        return await try_list_offsets(self._cluster, queries, deadline, int(read_committed))
 
+    @accepts_old_keyword("places", "partitions")
     async def elect_leaders(
         self,
-        places: Iterable[tuple[str, int]] | None = None,
+        partitions: Iterable[tuple[str, int]] | None = None,
         *,
         unclean: bool = False,
         timeout_ms: float | None = None,
     ) -> dict[TopicPartition, ErrorCode]:
-        """Let preferred replicas lead, or any (`unclean`) where there is no leader.
+        """Trigger leader elections, by default to make the preferred replicas the leaders.
 
-        For all partitions unless some are given. The codes of those where that was not possible;
-        no election where none was needed is a success.
+        Args:
+            partitions: The `(topic, partition)` pairs. By default all partitions are included.
+            unclean: Whether to run unclean elections instead. A partition without a leader may then
+                elect an out-of-sync replica, which can lose records.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The error code of each partition whose election failed. A partition that needed no
+            election counts as a success.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         topics: dict[str, list[int]] = {}
-        for topic, partition in places or ():
+        for topic, partition in partitions or ():
             topics.setdefault(topic, []).append(partition)
         asked = [
             elect_leaders.TopicPartitions(topic=topic, partitions=each)
@@ -110,7 +180,7 @@ class PartitionAdmin(AdminCalls):
         ]
         request = elect_leaders.ElectLeadersRequest(
             election_type=_UNCLEAN if unclean else _PREFERRED,
-            topic_partitions=None if places is None else asked,
+            topic_partitions=None if partitions is None else asked,
             timeout_ms=self._broker_ms(deadline),
         )
 
@@ -134,10 +204,20 @@ class PartitionAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Start moving partitions to these brokers, the preferred leader first (KIP-455).
+        """Start or cancel moving partitions to other brokers (KIP-455).
 
-        None cancels a move. A move is done when `list_partition_reassignments` no longer has it.
-        If some partitions are refused, the error names them and the others move all the same.
+        A move has finished when `list_partition_reassignments` no longer lists the partition.
+
+        Args:
+            replicas: The new broker ids of each partition, with the preferred leader first. None
+                cancels the partition's move.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Raises:
+            BrokerError: The request was rejected. If only some partitions were rejected, the error
+                names them and the other partitions still move.
+            Timeout: The call did not finish within `timeout_ms`.
         """
         deadline = self._deadline(timeout_ms)
         topics: dict[str, list[ReassignablePartition]] = {}
@@ -166,7 +246,19 @@ class PartitionAdmin(AdminCalls):
     async def list_partition_reassignments(
         self, *, timeout_ms: float | None = None
     ) -> dict[TopicPartition, Reassignment]:
-        """The partitions whose replicas are being moved."""
+        """List the partitions that are being moved to other brokers.
+
+        Args:
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            The reassignment in progress for each such partition.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
         deadline = self._deadline(timeout_ms)
         request = list_partition_reassignments.ListPartitionReassignmentsRequest(
             timeout_ms=self._broker_ms(deadline), topics=None
@@ -187,11 +279,25 @@ class PartitionAdmin(AdminCalls):
 
         return await self._ask(request, response, read, deadline)
 
+    @accepts_old_keyword("place", "topic_partition")
     async def describe_producers(
-        self, place: tuple[str, int], *, timeout_ms: float | None = None
+        self, topic_partition: tuple[str, int], *, timeout_ms: float | None = None
     ) -> list[ProducerDescription]:
-        """The idempotent producers that a partition's leader remembers."""
-        topic, partition = place
+        """Describe the idempotent and transactional producers that a partition's leader tracks.
+
+        Args:
+            topic_partition: The `(topic, partition)` to inspect.
+            timeout_ms: The time limit for the call, including retries. Defaults to
+                `api_timeout_ms`.
+
+        Returns:
+            One description for each producer id.
+
+        Raises:
+            BrokerError: The broker rejected the request.
+            Timeout: The call did not finish within `timeout_ms`.
+        """
+        topic, partition = topic_partition
         asked = describe_producers.TopicRequest(name=topic, partition_indexes=[partition])
 
         def read(answer: describe_producers.DescribeProducersResponse) -> list[ProducerDescription]:
@@ -204,7 +310,7 @@ class PartitionAdmin(AdminCalls):
             describe_producers.DescribeProducersResponse,
             read,
             self._deadline(timeout_ms),
-            leader_of=TopicPartition(*place),
+            leader_of=TopicPartition(*topic_partition),
         )
 
 

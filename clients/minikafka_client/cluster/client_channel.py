@@ -1,10 +1,13 @@
-"""A channel with what only clients need: metrics, notice of a silent broker, throttling, and an
-end when it is not used.
+"""The SDK's channel, which adds metrics, stall detection, throttling and an idle timeout.
+
+TCP keepalive and the idle timeout guard against gateways that silently drop idle connections.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import socket
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
@@ -13,14 +16,12 @@ from minikafka.channel.errors import ChannelError
 from minikafka.channel.sasl_channel import SaslChannel
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Buffer, Message
-from minikafka_client.cluster.idleness import IdleTimer, keep_alive
-from minikafka_client.cluster.throttle import Throttle
 from minikafka_client.observability.metrics import Metrics
 
 R = TypeVar("R", bound=Message)
 
 _STALLED_AFTER_S: Final = 0.7
-"""Longer than a fetch waits by default."""
+"""The time after which a response is overdue. It exceeds the default wait of a fetch."""
 _LOOKUPS: Final = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
 _LONG_POLLS: Final = frozenset(
     {ApiKey.FETCH, ApiKey.SHARE_FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP}
@@ -28,7 +29,7 @@ _LONG_POLLS: Final = frozenset(
 
 
 class Traffic:
-    """The metrics that all channels of a client share."""
+    """The request and byte metrics that all channels of one client share."""
 
     def __init__(self, metrics: Metrics) -> None:
         self.requests = metrics.counter("request-total")
@@ -38,11 +39,95 @@ class Traffic:
         self.latency = metrics.latency("request-latency")
 
 
-class ClientChannel(SaslChannel):
-    """Calls `on_stall` while a response is overdue.
+_KEEPALIVE: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
+"""The seconds before the first probe (`TCP_KEEPALIVE` on macOS), the seconds between probes, and
+the number of probes. Operating systems wait two hours by default, but load balancers drop an idle
+connection after about four minutes.
+"""
+_TIMER_SLACK_S: Final = 0.002
 
-    A broker reads nothing from a connection for the `throttle_time_ms` that it has last named
-    (KIP-219). That time counts against no request, and callers send none during `throttle`.
+
+def _enable_keepalive(transport: asyncio.BaseTransport) -> None:
+    """Enable TCP keepalive probes on the transport's socket."""
+    # A connection that was just reset may have no socket, or a socket that rejects options.
+    if transport.is_closing() or not (sock := transport.get_extra_info("socket")):
+        return
+    with contextlib.suppress(OSError):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in _KEEPALIVE.items():
+            if hasattr(socket, name):
+                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+class IdleTimer:
+    """Detects that a connection is idle.
+
+    The owner sets `used_at` to the loop time on every use, which is cheaper than resetting a timer.
+    """
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.used_at = self._loop.time()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def watch(self, max_idle_s: float, on_idle: Callable[[], object]) -> None:
+        """Call `on_idle` each time `max_idle_s` passes without any use, until `stop` is called."""
+        now = self._loop.time()
+        is_idle = now + _TIMER_SLACK_S >= self.used_at + max_idle_s and self._timer is not None
+        due = (now if is_idle else self.used_at) + max(max_idle_s, _TIMER_SLACK_S)
+        self._timer = self._loop.call_at(due, self.watch, max_idle_s, on_idle)
+        if is_idle:
+            on_idle()
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+
+class Throttle:
+    """The throttling of one connection. `until` is the loop time at which it ends, or 0 if
+    inactive.
+    """
+
+    def __init__(self) -> None:
+        self.until = 0.0
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._ended = asyncio.Event()
+
+    def extend(self, throttle_time_ms: int) -> float:
+        """Throttle for at least `throttle_time_ms` from now, and return the added seconds."""
+        now = self._loop.time()
+        added_s = now + throttle_time_ms / 1000 - max(now, self.until)
+        if added_s <= 0:
+            return 0
+        if self._timer is not None:
+            self._timer.cancel()
+        self.until = now + throttle_time_ms / 1000
+        self._ended.clear()
+        self._timer = self._loop.call_at(self.until, self.end)
+        return added_s
+
+    def end(self) -> None:
+        """Stop throttling and wake the waiting callers."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self.until = 0.0
+        self._ended.set()
+
+    async def wait(self) -> None:
+        """Wait until the connection is no longer throttled."""
+        while self.until:
+            await self._ended.wait()
+
+
+class ClientChannel(SaslChannel):
+    """A client's connection to a broker. It calls `on_stall` repeatedly while a response is
+    overdue.
+
+    After a response with a `throttle_time_ms`, the broker stops reading from the connection for
+    that long (KIP-219). The throttle time extends the deadlines of requests, and callers must wait
+    for `throttle` to end before they send more.
     """
 
     def __init__(self, address: tuple[str, int], client_id: str | None, traffic: Traffic) -> None:
@@ -55,11 +140,16 @@ class ClientChannel(SaslChannel):
 
     @property
     def awaits_only_lookups(self) -> bool:
-        """Whether any other broker could answer all that is in flight."""
+        """Whether all requests in flight are lookups that any other broker could answer."""
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
 
-    def guard_idleness(self, max_idle_s: float, *, keepalive: bool) -> None:
-        """Close after `max_idle_s` without traffic, if that is positive, and without `on_close`."""
+    def configure_idle_handling(self, max_idle_s: float, *, keepalive: bool) -> None:
+        """Enable TCP keepalive if requested, and close the channel after `max_idle_s` without
+        traffic.
+
+        An idle close does not call `on_close`. If `max_idle_s` is not positive, the channel stays
+        open.
+        """
 
         def close_if_unused() -> None:
             transport = self._transport
@@ -68,12 +158,12 @@ class ClientChannel(SaslChannel):
                 self.close("idle for connections_max_idle_ms")
 
         if keepalive:
-            keep_alive(self._transport)
+            _enable_keepalive(self._transport)
         if max_idle_s > 0 and self.closed is None:
             self._idle.watch(max_idle_s, close_if_unused)
 
     def note_throttle(self, throttle_time_ms: int) -> None:
-        """A response has named this time."""
+        """Apply the throttle time of a response and extend the deadlines of requests in flight."""
         if throttle_time_ms > 0:
             added_s = self.throttle.extend(throttle_time_ms)
             self._traffic.throttle_time_ms.value += round(added_s * 1000)
@@ -88,7 +178,7 @@ class ClientChannel(SaslChannel):
         read: Callable[[Buffer, int], tuple[R, int]],
         timeout_s: float,
     ) -> asyncio.Future[R]:
-        """As `Channel.call_encoded`; notes the response's throttle time."""
+        """Send a request like `Channel.call_encoded`, and apply the response's throttle time."""
 
         def read_throttle(frame: Buffer, position: int) -> tuple[R, int]:
             decoded = read(frame, position)
@@ -105,7 +195,6 @@ class ClientChannel(SaslChannel):
         timeout_s: float,
         deliver: Deliver | None,
     ) -> None:
-        """As `Channel.submit`."""
         self._idle.used_at = now = self._loop.time()
         if self.throttle.until > now:
             timeout_s += self.throttle.until - now
@@ -118,7 +207,6 @@ class ClientChannel(SaslChannel):
             self._stall_timer = self._loop.call_later(_STALLED_AFTER_S, self._check_stall)
 
     def frame_received(self, frame: Buffer) -> None:
-        """As `Channel.frame_received`."""
         self._traffic.incoming_bytes.value += len(frame)
         self._idle.used_at = now = self._loop.time()
         if self._in_flight and (oldest := self._in_flight[0]).api_key not in _LONG_POLLS:
@@ -131,7 +219,7 @@ class ClientChannel(SaslChannel):
             return
         readable_at = max(self._in_flight[0].sent_at, self.throttle.until)
         due_in_s = readable_at + _STALLED_AFTER_S - self._loop.time()
-        if due_in_s < 0.002:  # loops fire timers a little early
+        if due_in_s < 0.002:  # Event loops can fire timers slightly early.
             self.on_stall(self)
             due_in_s = _STALLED_AFTER_S
         if self.closed is None:

@@ -1,7 +1,8 @@
-"""Fetches metadata, and decides when the client looks at its cluster again.
+"""Fetches metadata and decides when to refresh it.
 
-It looks when a caller asks, after a connection was lost or refused, every `metadata_max_age_ms`,
-and with backoff while a watched topic is missing or has a partition without a leader.
+The metadata is refreshed on request, after a connection is lost or refused, and every
+`metadata_max_age_ms`. It is also refreshed, with backoff, while a watched topic is missing or has a
+partition without a leader.
 """
 
 import asyncio
@@ -28,24 +29,26 @@ from minikafka_client.errors import BrokerError, ClientError, NotConnected
 logger = logging.getLogger("minikafka_client")
 
 _ALL_TOPICS_MAX_AGE_S: Final = 5.0
-"""Nothing but a refresh shows a new topic that matches a pattern."""
+"""The refresh interval for pattern subscriptions, which find new topics only by refreshing."""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
 _RELIABLE_EPOCHS_SINCE: Final = 9
-"""Before Kafka 2.4 brokers report outdated leader epochs during a reassignment (KAFKA-9212)."""
+"""The first Metadata version with reliable leader epochs. Brokers before Kafka 2.4 report
+outdated epochs during a reassignment (KAFKA-9212).
+"""
 
 Topics = frozenset[str] | None
 Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[MetadataResponse]]
 
 
 class Watcher(NamedTuple):
-    """`topics()` returns the names that must stay fresh, None for all."""
+    """A subscriber to metadata changes. `topics()` returns topic names, or None for all."""
 
     topics: Callable[[], Iterable[str] | None]
     on_change: Callable[[TopicChange], None]
 
 
 class MetadataUpdater:
-    """Owns the metadata requests in flight and the background tasks that send more."""
+    """Sends Metadata requests and runs the background tasks that keep the metadata current."""
 
     def __init__(
         self,
@@ -72,7 +75,9 @@ class MetadataUpdater:
         connections.on_lost = self._connection_lost
 
     async def fetch(self, topics: Topics, deadline: float, *, create: bool) -> None:
-        """One attempt, shared with callers that ask for the same. Raises ClientError."""
+        """Send one Metadata request, or join an identical one in flight. Raise ClientError on
+        failure.
+        """
         key = (topics, create)
         task = self._requests.get(key)
         if task is None:
@@ -81,7 +86,7 @@ class MetadataUpdater:
         await shared_result(task)
 
     def watch(self, watcher: Watcher) -> None:
-        """Keep the watcher's topics fresh from now on."""
+        """Add a watcher and keep the metadata of its topics up to date."""
         self._watchers.append(watcher)
         self._ensure_running(self._keep_fresh)
         if self._watched() is None or self._has_problems():
@@ -124,7 +129,8 @@ class MetadataUpdater:
                 partition.leader_epoch = -1
         if response.error_code not in (ErrorCode.NONE, ErrorCode.REBOOTSTRAP_REQUIRED):
             raise BrokerError(response.error_code, "Metadata")
-        if response.error_code or not response.brokers:  # KIP-1102
+        # The broker wants the client to bootstrap again (KIP-1102).
+        if response.error_code or not response.brokers:
             self._connections.rebootstrap()
             raise NotConnected("the broker that answered is not part of a running cluster")
         self._apply(response, all_topics=topics is None)
@@ -158,7 +164,7 @@ class MetadataUpdater:
         return frozenset(names)
 
     def _has_problems(self) -> bool:
-        """Whether a watched topic is not fully usable. Logs a problem once if it lasts."""
+        """Return whether a watched topic is not fully usable, and log each lasting problem once."""
         now = self._loop.time()
         watched = sorted(self._watched() or ())
         earlier, self._warn_at = self._warn_at, {}
@@ -183,7 +189,7 @@ class MetadataUpdater:
             try:
                 await self.fetch(self._watched(), deadline, create=False)
             except ClientError as error:
-                # Reachability warns of the cause, and calls that need the broker raise it.
+                # `Reachability` logs the cause, and calls that need the broker raise it.
                 logger.debug("metadata refresh failed: %s", error)
                 self._connection_lost()
 
@@ -192,7 +198,7 @@ class MetadataUpdater:
         return min(age_s, _ALL_TOPICS_MAX_AGE_S) if self._watched() is None else age_s
 
     async def _settle_disputes(self) -> None:
-        """Ask every broker about leader epochs that are newer than the ones reported."""
+        """Query every broker about cached leader epochs that are newer than the reported ones."""
         metadata = self._metadata
         while metadata.disputed_since:
             await asyncio.sleep(1.05 * PROPAGATION_S)
@@ -200,20 +206,23 @@ class MetadataUpdater:
             topics = frozenset(topic for topic, _ in metadata.disputed_since)
             brokers = list(metadata.nodes)
             answers = [
-                await self._hear(each, topics) for each in brokers if metadata.disputed_since
+                await self._try_fetch_from(each, topics)
+                for each in brokers
+                if metadata.disputed_since
             ]
             denied = metadata.deny_epochs(brokers, asked_at) if all(answers) else []
-            for place in denied:
+            for topic_partition in denied:
                 logger.warning(
-                    "%s-%d: no broker knows the leader epoch seen earlier; if the topic was "
+                    "%s-%d: no broker knows the leader epoch that this client saw earlier; if "
+                    "the topic was "
                     "recreated, check the offsets that were committed for it",
-                    *place,
+                    *topic_partition,
                 )
             if denied:
-                await self._hear(None, topics)
+                await self._try_fetch_from(None, topics)
 
-    async def _hear(self, node_id: int | None, topics: Topics) -> bool:
-        """Whether the broker has answered."""
+    async def _try_fetch_from(self, node_id: int | None, topics: Topics) -> bool:
+        """Fetch metadata from one broker and return whether that succeeded."""
         try:
             deadline = self._loop.time() + self._config.request_timeout_s
             await self._fetch_from(node_id, topics, deadline)

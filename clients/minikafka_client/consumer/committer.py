@@ -1,4 +1,4 @@
-"""Commits a consumer's offsets: in order, across rebalances, and only for its own partitions."""
+"""Commits a consumer's offsets in order, across rebalances, and only for partitions it owns."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.leases import Task
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import ConsumerSettings
-from minikafka_client.consumer.subscription_state import SubscriptionState, topic_partition
+from minikafka_client.consumer.subscription_state import SubscriptionState, as_topic_partition
 from minikafka_client.errors import BrokerError, ClientError, ConfigError, Timeout
 from minikafka_client.fetched import TopicPartition, describe
 from minikafka_client.group_coordinator import GroupCoordinator, OffsetAndEpoch
@@ -28,11 +28,11 @@ _TOPIC_IS_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN
 _REBALANCING: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.STALE_MEMBER_EPOCH)
 _NO_MEMBER: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
 _UNKNOWN_TOPIC_ATTEMPTS: Final = 3
-"""The coordinator may hear of a new topic a little later than its leaders."""
+"""The coordinator may learn of a new topic slightly later than the topic's leaders do."""
 
 
 class PendingOffset(NamedTuple):
-    """An offset to commit, and the partition (if assigned) as it was when the offset was chosen."""
+    """An offset to commit, with the version and topic id of its partition when it was chosen."""
 
     offset: int
     state: PartitionState | None
@@ -42,7 +42,7 @@ class PendingOffset(NamedTuple):
 
     @classmethod
     def of(cls, offset: int, state: PartitionState | None, explicit: bool = False) -> PendingOffset:
-        """An offset that is chosen now."""
+        """Create a pending offset that records the partition's current version and topic id."""
         if state is None:
             return cls(offset, None, 0, None, explicit)
         return cls(offset, state, state.version, state.topic_id, explicit)
@@ -52,7 +52,7 @@ PendingOffsets = dict[TopicPartition, PendingOffset]
 
 
 class OffsetCommitter:
-    """Chooses offsets without waiting, then commits them one request at a time."""
+    """Chooses the offsets to commit synchronously, and then sends one commit request at a time."""
 
     def __init__(
         self,
@@ -69,7 +69,7 @@ class OffsetCommitter:
         self._is_member = settings.is_member
         self._starts_at_end = settings.start == LATEST
         self._interval_ms = settings.auto_commit_ms
-        self._turn = asyncio.Lock()
+        self._commit_lock = asyncio.Lock()
         self._once_owned: set[TopicPartition] = set()
         self._revoked_input: set[TopicPartition] = set()
         self._unassigned: PendingOffsets = {}
@@ -80,75 +80,83 @@ class OffsetCommitter:
     # --- choosing offsets
 
     def explicit(self, offsets: Mapping[TopicPartition, object]) -> PendingOffsets:
-        """Offsets that the application names. Raises ConfigError."""
+        """Validate the application's offsets. Raise ConfigError for an invalid one."""
         pending = {}
         for key, offset in offsets.items():
-            place = topic_partition(key)
+            topic_partition = as_topic_partition(key)
             if not isinstance(offset, int) or abs(offset) >= 1 << 63:
                 raise ConfigError(f"the offset to commit for {key} is {offset!r}, not an int64")
-            state = self._subscriptions.assigned.get(place)
-            pending[place] = PendingOffset.of(offset, state, explicit=True)
+            state = self._subscriptions.assigned.get(topic_partition)
+            pending[topic_partition] = PendingOffset.of(offset, state, explicit=True)
         return pending
 
     def finished(self, committer: Task | None) -> PendingOffsets:
-        """What is finished in all partitions, with the records that `committer` holds."""
+        """Return the offset below which all records are finished, for each assigned partition.
+
+        The records that the task `committer` is processing count as finished.
+        """
         leases = self._subscriptions.leases
         own = leases.of(committer)
-        if own is not None and self._subscriptions.assigned.get(own.state.place) is not own.state:
+        if (
+            own is not None
+            and self._subscriptions.assigned.get(own.state.topic_partition) is not own.state
+        ):
             leases.finish(own)
             logger.warning(
                 "%s-%d at offset %d is not committed and will be delivered again: the partition "
-                "was taken away meanwhile (see drain_timeout_ms)",
-                *own.state.place,
+                "was revoked while the record was being processed (see drain_timeout_ms)",
+                *own.state.topic_partition,
                 own.offset,
             )
         return {
-            place: PendingOffset.of(offset, state)
-            for place, state in self._subscriptions.assigned.items()
+            topic_partition: PendingOffset.of(offset, state)
+            for topic_partition, state in self._subscriptions.assigned.items()
             if (offset := leases.finished_offset(state, committer)) >= 0
         }
 
     def _progress(self, states: Iterable[PartitionState]) -> PendingOffsets:
-        """What auto commit has to store."""
+        """Return the offsets that auto commit should store for these partitions."""
         pending = {}
         for state in states:
             offset = self._subscriptions.leases.finished_offset(state)
             if state.committed == UNKNOWN and self._starts_at_end:
-                # Without a commit the next owner would begin at a later end, and skip records.
+                # Without a commit, the next owner would start at a later log end and skip records.
                 is_new = state.was_read or self._is_member
             else:
                 stored = state.initial_offset if state.committed == UNKNOWN else state.committed
                 is_new = state.was_read and offset != stored
             if is_new and offset > state.commit_floor:
-                pending[state.place] = PendingOffset.of(offset, state)
+                pending[state.topic_partition] = PendingOffset.of(offset, state)
         return pending
 
     def release(self, state: PartitionState) -> None:
-        """The partition is about to be removed from the assignment."""
+        """Record what later commits need to know about a partition that is being unassigned."""
         if self._is_member:
-            self._once_owned.add(state.place)
+            self._once_owned.add(state.topic_partition)
             if state.has_unsent_input:
-                self._revoked_input.add(state.place)
+                self._revoked_input.add(state.topic_partition)
         elif self._interval_ms is not None:
-            self._unassigned |= self._progress([state])  # `assign` cannot wait for a commit
+            # `assign` is synchronous, so the next auto commit stores this offset.
+            self._unassigned |= self._progress([state])
 
     # --- transactions
 
     def for_transaction(self) -> dict[TopicPartition, OffsetAndEpoch]:
-        """See `Consumer.consumed_offsets`."""
+        """Return the offsets for a transaction, as documented in `Consumer.consumed_offsets`."""
         self._stop_auto_commit()
         if self._revoked_input:
             raise self._not_owned(self._revoked_input, "abort the transaction")
-        self._subscriptions.leases.interrupt()  # so that the next record counts as unsent input
+        # The interruption makes the next record set `has_unsent_input` again.
+        self._subscriptions.leases.interrupt()
         offsets = {}
-        for place, state in self._subscriptions.assigned.items():
+        for topic_partition, state in self._subscriptions.assigned.items():
             state.has_unsent_input = False
             if state.was_read and (offset := state.position) >= 0:
-                offsets[place] = OffsetAndEpoch(offset, state.epoch_before(offset))
+                offsets[topic_partition] = OffsetAndEpoch(offset, state.epoch_before(offset))
         return offsets
 
     def _stop_auto_commit(self) -> None:
-        """Auto commit would store the input of a transaction that is aborted later."""
+        """Turn auto commit off, because it could commit the input of an aborted transaction."""
         if self._interval_ms is not None:
             self._interval_ms = None
             logger.warning(
@@ -158,7 +166,6 @@ class OffsetCommitter:
             )
 
     def seek_to_committed(self) -> None:
-        """See `Consumer.seek_to_committed`."""
         self._revoked_input.clear()
         for state in self._subscriptions.assigned.values():
             if state.was_read:
@@ -174,7 +181,10 @@ class OffsetCommitter:
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
 
     async def auto_commit(self, deadline: float) -> None:
-        """Commit what is finished, if auto commit is on. A failure is logged or reported."""
+        """Commit the finished records if auto commit is on.
+
+        A transient failure is logged. Any other failure is raised by the application's next read.
+        """
         if self._interval_ms is None:
             return
         unassigned = dict(self._unassigned)
@@ -192,17 +202,21 @@ class OffsetCommitter:
                 self._unassigned = {}
 
     async def commit(self, pending: PendingOffsets, deadline: float) -> None:
-        """Store all offsets that can be, then raise BrokerError for the others. Raises Timeout."""
+        """Commit as many of the offsets as possible, and then raise BrokerError if any was
+        rejected.
+
+        Raise Timeout at the deadline.
+        """
         if not pending:
             return
         began = self._cluster.deadline(0)
         try:
             async with self._until(deadline, "an earlier commit"):
-                await self._turn.acquire()
+                await self._commit_lock.acquire()
             try:
                 await self._commit_with_retries(dict(pending), deadline)
             finally:
-                self._turn.release()
+                self._commit_lock.release()
         except ClientError:
             self._failures.value += 1
             raise
@@ -230,14 +244,14 @@ class OffsetCommitter:
             failures = await self._attempt(pending, deadline)
             has_moved_on = not coordinator.is_in_generation(generation)
             may_join = has_moved_on or (self._is_member and generation < 0)
-            for place, error in failures.items():
+            for topic_partition, error in failures.items():
                 if _code(error) in _TOPIC_IS_GONE:
-                    unknown_topic_attempts[place] += 1
-                    if unknown_topic_attempts[place] >= _UNKNOWN_TOPIC_ATTEMPTS:
-                        refusals += self._drop_deleted(pending.pop(place), error)
+                    unknown_topic_attempts[topic_partition] += 1
+                    if unknown_topic_attempts[topic_partition] >= _UNKNOWN_TOPIC_ATTEMPTS:
+                        refusals += self._drop_deleted(pending.pop(topic_partition), error)
                 elif not _can_retry(error, may_join):
                     refusals.append(error)
-                    del pending[place]
+                    del pending[topic_partition]
             if not pending:
                 break
             await self._cluster.pause(backoff, deadline, failures.get(next(iter(pending))))
@@ -246,20 +260,22 @@ class OffsetCommitter:
     async def _attempt(
         self, pending: PendingOffsets, deadline: float
     ) -> Mapping[TopicPartition, ClientError]:
-        """Send one request. What is stored leaves `pending`; for the rest there is an error."""
+        """Send one request, remove the stored offsets from `pending`, and return the errors."""
         if not pending:
             return {}
-        offsets = {place: _to_send(each) for place, each in pending.items()}
-        topic_ids = {place.topic: each.topic_id for place, each in pending.items()}
+        offsets = {topic_partition: _to_send(each) for topic_partition, each in pending.items()}
+        topic_ids = {
+            topic_partition.topic: each.topic_id for topic_partition, each in pending.items()
+        }
         try:
             failures = await self.coordinator.commit_offsets(offsets, topic_ids, deadline)
         except ClientError as error:
             return dict.fromkeys(pending, error)
-        for place, (offset, _) in offsets.items():
-            if place in failures:
+        for topic_partition, (offset, _) in offsets.items():
+            if topic_partition in failures:
                 continue
-            sent = pending.pop(place)
-            state = self._subscriptions.assigned.get(place)
+            sent = pending.pop(topic_partition)
+            state = self._subscriptions.assigned.get(topic_partition)
             if state is not None:
                 state.committed = offset
                 if state is not sent.state or state.version == sent.version:
@@ -270,30 +286,38 @@ class OffsetCommitter:
     def _drop_revoked(
         self, pending: PendingOffsets, deleted: Container[TopicPartition]
     ) -> list[ClientError]:
-        """Brokers would take these offsets, and overwrite the progress of the new owners."""
+        """Remove the offsets of revoked partitions from `pending` and return the errors to raise.
+
+        The broker would accept these offsets and overwrite the progress of the new owners.
+        """
         revoked = self._once_owned.intersection(pending) - self._subscriptions.assigned.keys()
         refused = []
-        for place in revoked:
-            dropped, topic = pending.pop(place), self._cluster.topics.get(place.topic)
+        for topic_partition in revoked:
+            dropped, topic = (
+                pending.pop(topic_partition),
+                self._cluster.topics.get(topic_partition.topic),
+            )
             is_stored = dropped.state is not None and dropped.state.committed == dropped.offset
-            is_deleted = place in deleted or topic is None or topic.error_code in _TOPIC_IS_GONE
+            is_deleted = (
+                topic_partition in deleted or topic is None or topic.error_code in _TOPIC_IS_GONE
+            )
             if not is_stored and (dropped.is_explicit or not is_deleted):
-                refused.append(place)
+                refused.append(topic_partition)
         return [self._not_owned(refused, "the new owner gets the records again")] if refused else []
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
-        """Offsets go with their topic; that is an error only to who has named the partition."""
+        """Discard the offset of a deleted topic. Return the error only for an explicit commit."""
         self._cluster.refresh_soon()
         if dropped.is_explicit:
             return [error]
         logger.warning("offset %d is not committed: %s", dropped.offset, error)
         return []
 
-    def _not_owned(self, places: Iterable[TopicPartition], consequence: str) -> BrokerError:
+    def _not_owned(self, partitions: Iterable[TopicPartition], consequence: str) -> BrokerError:
         return BrokerError(
             ErrorCode.ILLEGAL_GENERATION,
             f"group {self.coordinator.group_id}",
-            f"a rebalance has taken {describe(places)} from this member: {consequence}",
+            f"a rebalance has revoked {describe(partitions)} from this member: {consequence}",
         )
 
 
@@ -301,7 +325,8 @@ def _to_send(pending: PendingOffset) -> OffsetAndEpoch:
     offset, state = pending.offset, pending.state
     if state is None or state.version != pending.version:
         return OffsetAndEpoch(offset)
-    if not pending.is_explicit:  # a commit that was ahead in line may have finished more
+    # An earlier commit in the queue may already have stored a higher offset.
+    if not pending.is_explicit:
         offset = max(offset, min(state.commit_floor, state.position))
     return OffsetAndEpoch(offset, state.epoch_before(offset))
 

@@ -1,7 +1,8 @@
 """Keeps one Fetch request in flight to each broker, and fills the partitions' buffers.
 
 A partition is fetched again when less than half of `partition_max_bytes` is buffered, so a consumer
-that stops reading holds one and a half times that at most. A partition that fails backs off alone.
+that stops reading buffers at most 1.5 times that amount. A failing partition backs off without
+delaying the others.
 """
 
 from __future__ import annotations
@@ -36,14 +37,16 @@ logger = logging.getLogger(__name__)
 
 _BY_NAME: Final = 12
 _BY_TOPIC_ID: Final = 13
-"""With topic ids a broker refuses an offset of a deleted topic of the same name (KIP-516)."""
+"""From this version on, Fetch uses topic ids, so a broker rejects an offset that belongs to a
+deleted topic of the same name (KIP-516).
+"""
 _DIVERGENCE_SINCE: Final = 12
-_LOOK_EVERY_S: Final = 1.0
-"""A leader can change without any response, when the old one hangs."""
+_RECHECK_INTERVAL_S: Final = 1.0
+"""How often the fetcher rechecks the leaders. A hanging leader is replaced without any response."""
 
 
-class _Asked(NamedTuple):
-    """A partition as it was when its fetch was sent."""
+class _RequestedPartition(NamedTuple):
+    """The version and fetch offset that a partition had when its Fetch request was sent."""
 
     state: PartitionState
     version: int
@@ -55,7 +58,7 @@ class _Asked(NamedTuple):
 
 
 class Fetcher:
-    """Owns the fetches in flight."""
+    """Sends a consumer's Fetch requests and handles the responses."""
 
     def __init__(
         self,
@@ -87,16 +90,16 @@ class Fetcher:
             await self._subscriptions.fetch_due.wait(max(wake_at - now, 0.001))
 
     def _fetchable(self, now: float) -> tuple[dict[int, list[PartitionState]], float]:
-        """The partitions by the broker to ask, and when the next backoff ends."""
+        """Return the partitions to fetch, by broker id, and the time at which to check again."""
         by_node: dict[int, list[PartitionState]] = {}
-        wake_at = now + _LOOK_EVERY_S
+        wake_at = now + _RECHECK_INTERVAL_S
         for state in self._subscriptions.assigned.values():
             if state.paused or state.held or state.error or state.fetch_offset < 0:
                 continue
             if state.retry_at <= now:
-                leader = self._cluster.leader(*state.place)
+                leader = self._cluster.leader(*state.topic_partition)
                 if leader >= 0:
-                    nearest = self._nearest.of(state.place)
+                    nearest = self._nearest.of(state.topic_partition)
                     node_id = nearest if nearest in self._cluster.nodes else leader
                     by_node.setdefault(node_id, []).append(state)
                     continue
@@ -107,38 +110,45 @@ class Fetcher:
     def _start_fetch(
         self, scope: Scope, node_id: int, states: list[PartitionState], now: float
     ) -> float:
-        """Fetch what has room in its buffer, unless it is too early. Returns when to look again."""
+        """Send a fetch for the partitions whose buffers are low, and return when to check again.
+
+        Nothing is sent while the broker throttles the client.
+        """
         channel = self._cluster.connected(node_id)
         if channel is not None and channel.throttle.until > now:
             return channel.throttle.until
         wait_ms, limit = self._settings.max_wait_ms, self._settings.refill_below_bytes
         wanted = [state for state in states if state.buffered_bytes < limit]
         if wanted and len(wanted) < len(states):
-            # A long poll for idle partitions would hold up the next fetch of the busy ones.
+            # A long poll for the idle partitions would delay the next fetch of the busy ones.
             due_at = self._answered_at.get(node_id, 0.0) + wait_ms / 1000
             if now < due_at:
                 return due_at
             wait_ms = 0
         if wanted:
-            # The broker fills `max_bytes` in the order of the request (KIP-74).
+            # The broker fills `max_bytes` in request order (KIP-74), so the least recently served
+            # go first.
             wanted.sort(key=lambda state: state.served_by_fetch)
-            asked = [_Asked(state, state.version, state.fetch_offset) for state in wanted]
+            asked = [
+                _RequestedPartition(state, state.version, state.fetch_offset) for state in wanted
+            ]
             request = self._request(node_id, wanted, wait_ms)
             self._in_flight.add(node_id)
             for state in wanted:
-                state.answer_due = now + wait_ms / 1000
+                state.response_due = now + wait_ms / 1000
             scope.spawn(self._fetch(node_id, request, asked), f"fetch from broker {node_id}")
-        return now + _LOOK_EVERY_S
+        return now + _RECHECK_INTERVAL_S
 
     def _request(self, node_id: int, states: list[PartitionState], wait_ms: int) -> FetchRequest:
         cluster, settings = self._cluster, self._settings
         topics: dict[str, FetchTopic] = {}
         for state in states:
-            name, index = state.place
+            name, index = state.topic_partition
             if name not in topics:
                 topics[name] = FetchTopic(topic=name, topic_id=state.topic_id or ZERO_UUID)
             epoch = cluster.leader_epoch(name, index)
-            # A new leader is asked whether its log still has what was read (KIP-320).
+            # A new leader must confirm that its log still contains the records that were read
+            # (KIP-320).
             validate = state.fetched_epoch < epoch and node_id == cluster.leader(name, index)
             partition = FetchPartition(
                 partition=index,
@@ -157,7 +167,9 @@ class Fetcher:
             rack_id=settings.rack,
         )
 
-    async def _fetch(self, node_id: int, request: FetchRequest, asked: list[_Asked]) -> None:
+    async def _fetch(
+        self, node_id: int, request: FetchRequest, asked: list[_RequestedPartition]
+    ) -> None:
         cluster = self._cluster
         names = {topic.topic_id: topic.topic for topic in request.topics}
         timeout_s = cluster.config.request_timeout_s + request.max_wait_ms / 1000
@@ -169,7 +181,7 @@ class Fetcher:
                 FetchResponse,
                 cluster.deadline(timeout_s),
                 at_most=_BY_NAME if ZERO_UUID in names else _BY_TOPIC_ID,
-                patience_s=timeout_s,
+                response_timeout_s=timeout_s,
             )
             if response.error_code:
                 raise BrokerError(response.error_code, f"Fetch from broker {node_id}")
@@ -184,7 +196,7 @@ class Fetcher:
             self._answered_at[node_id] = self._now()
             self._subscriptions.fetch_due.set()
         current: dict[tuple[str, int], PartitionState] = {
-            each.state.place: each.state for each in asked if each.is_current
+            each.state.topic_partition: each.state for each in asked if each.is_current
         }
         for topic in response.responses:
             name = topic.topic or names.get(topic.topic_id, "")
@@ -194,8 +206,9 @@ class Fetcher:
 
     def _receive(self, state: PartitionState, data: PartitionData) -> None:
         if data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self._nearest.forget(state.place):  # a follower may just be behind
-                self._leave_log(state, UNKNOWN, "is out of range")
+            # A follower may only be lagging, so the leader is tried before the position is reset.
+            if not self._nearest.forget(state.topic_partition):
+                self._handle_offset_not_in_log(state, UNKNOWN, "is out of range")
         elif data.error_code:
             code = error_code(data.error_code)
             self._back_off(state, code.name)
@@ -203,9 +216,11 @@ class Fetcher:
                 state.error = BrokerError(code, _where(state))
         elif data.diverging_epoch is not None and data.diverging_epoch.end_offset >= 0:
             offset = min(data.diverging_epoch.end_offset, state.fetch_offset)
-            self._leave_log(state, offset, "was truncated by an unclean leader election")
+            self._handle_offset_not_in_log(
+                state, offset, "was truncated by an unclean leader election"
+            )
         elif data.preferred_read_replica in self._cluster.nodes:
-            self._nearest.advise(state.place, data.preferred_read_replica)
+            self._nearest.advise(state.topic_partition, data.preferred_read_replica)
         elif data.preferred_read_replica != NOBODY:
             self._back_off(state, "its preferred replica is unknown")
         else:
@@ -214,7 +229,7 @@ class Fetcher:
             self._subscriptions.enqueue(state)
 
     def _buffer(self, state: PartitionState, data: PartitionData) -> None:
-        state.retry_delay_s, state.fetch_failure, state.answer_due = 0.0, None, inf
+        state.retry_delay_s, state.fetch_failure, state.response_due = 0.0, None, inf
         bytes_before = state.buffered_bytes
         self._records.value += buffer_records(
             state,
@@ -225,37 +240,41 @@ class Fetcher:
         if data.records:
             state.served_by_fetch = self._fetches.value
             self._bytes.value += state.buffered_bytes - bytes_before
-            self._cluster.note_leader_epoch(*state.place, state.fetched_epoch)
+            self._cluster.note_leader_epoch(*state.topic_partition, state.fetched_epoch)
             self._subscriptions.enqueue(state)
 
-    def _leave_log(self, state: PartitionState, offset: int, reason: str) -> None:
-        """The log lacks the fetch offset: go on at `offset`, or if UNKNOWN by the reset policy."""
+    def _handle_offset_not_in_log(self, state: PartitionState, offset: int, reason: str) -> None:
+        """Handle a fetch offset that is not in the log.
+
+        Continue at `offset`, or according to the reset policy if `offset` is UNKNOWN. Without a
+        reset policy, store an OffsetOutOfRange error.
+        """
         reset_to = self._settings.reset_to
         if state.records or state.batches:
-            # What was fetched in time is still delivered.
+            # The records that are already buffered are delivered before the position is reset.
             self._back_off(state, f"the offset {reason}")
         elif reset_to is None:
-            advice = f"the offset {reason}; seek() to another, or set on_out_of_range"
+            advice = f"the offset {reason}; seek() to another offset, or set on_out_of_range"
             state.error = OffsetOutOfRange(ErrorCode.OFFSET_OUT_OF_RANGE, _where(state), advice)
         else:
             edge = "the start" if reset_to == EARLIEST else "the end"
             target = edge if offset == UNKNOWN else offset
-            logger.warning("%s %s: going on at %s", _where(state), reason, target)
+            logger.warning("%s %s: continuing at %s", _where(state), reason, target)
             state.reset_to = reset_to
             self._subscriptions.seek(state, offset)
 
     def _back_off(self, state: PartitionState, failure: str) -> None:
-        """Try the partition again later, with new metadata."""
+        """Delay the partition's next fetch and request a metadata refresh."""
         config = self._cluster.config
         delay_s = max(2 * state.retry_delay_s, config.retry_backoff_ms / 1000)
         state.retry_delay_s = min(delay_s, config.retry_backoff_max_ms / 1000)
         state.retry_at, state.fetch_failure = self._now() + state.retry_delay_s, failure
-        self._nearest.forget(state.place)
+        self._nearest.forget(state.topic_partition)
         self._cluster.refresh_soon()
 
 
 def _in_version(request: FetchRequest, version: int) -> FetchRequest:
-    """An older broker cannot be asked whether its log has diverged."""
+    """Clear `last_fetched_epoch` for brokers that are too old to check for log divergence."""
     for topic in request.topics if version < _DIVERGENCE_SINCE else ():
         for partition in topic.partitions:
             partition.last_fetched_epoch = UNKNOWN
@@ -263,4 +282,6 @@ def _in_version(request: FetchRequest, version: int) -> FetchRequest:
 
 
 def _where(state: PartitionState) -> str:
-    return f"{state.place.topic}-{state.place.partition} at {state.fetch_offset}"
+    return (
+        f"{state.topic_partition.topic}-{state.topic_partition.partition} at {state.fetch_offset}"
+    )

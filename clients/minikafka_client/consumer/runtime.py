@@ -1,7 +1,8 @@
-"""A started consumer: its parts wired together, its background tasks, and their end.
+"""Connects the parts of a running consumer, runs its background tasks, and closes it.
 
-A background task that ends with an exception fails the consumer: every read raises it, and the
-member leaves its group. Closing runs in a task of its own, so it happens once, whoever asks.
+If a background task raises an exception, the consumer fails: every read raises the exception, and
+the member leaves its group. Closing runs in a separate task, so it happens only once even if
+several tasks call `close`.
 """
 
 from __future__ import annotations
@@ -9,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections.abc import Collection, Coroutine, Mapping
+from collections.abc import Collection, Mapping
 from contextvars import copy_context
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.consumer.committer import OffsetCommitter
 from minikafka_client.consumer.error_queue import ErrorQueue
 from minikafka_client.consumer.fetcher import Fetcher
@@ -36,19 +39,22 @@ logger = logging.getLogger(__name__)
 
 _REVIEW_EVERY_S: Final = 1.0
 _REVIEWS_PER_REFRESH: Final = 5
-"""Only metadata tells of new partitions, and of a new leader while the old one hangs."""
-_ENDS_WITHIN_S: Final = 2.0
-"""How long `start` waits for the ends of partitions: one that is offline must not prevent it."""
+"""Metadata is refreshed this often, because fetches reveal neither new partitions nor the
+replacement of a hanging leader.
+"""
+_END_OFFSETS_TIMEOUT_S: Final = 2.0
+"""How long `start` waits for end offsets. An offline partition must not prevent the start."""
 
 
 class ConsumerRuntime:
-    """Everything that exists between `Consumer.start` and `Consumer.close`."""
+    """The state of a consumer between `Consumer.start` and `Consumer.close`."""
 
     def __init__(self, cluster: Cluster, settings: ConsumerSettings) -> None:
         self.cluster = cluster
         self.subscriptions = subscriptions = SubscriptionState()
         self.errors = errors = ErrorQueue(subscriptions.changed)
         self._scope = Scope("minikafka-consumer", self._task_failed, copy_context())
+        self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
         self.reader = Reader(
             subscriptions, errors, settings, cluster.config.retry_backoff_ms / 1000, self._spawn
         )
@@ -70,18 +76,17 @@ class ConsumerRuntime:
 
     @property
     def committer(self) -> OffsetCommitter:
-        """Raises ConfigError without a group."""
+        """The offset committer. Raises ConfigError if the consumer has no group."""
         if self._committer is None:
             raise ConfigError("the consumer has no group: pass group= to commit offsets")
         return self._committer
 
     @property
     def in_hook(self) -> bool:
-        """Whether the running code is part of a rebalance hook."""
+        """Whether the calling code runs inside a rebalance hook."""
         return self._member is not None and self._member.handover.hooks.is_caller
 
     async def start(self) -> None:
-        """See `Consumer.start`."""
         cluster, settings = self.cluster, self._settings
         connect_s = cluster.config.connect_timeout_s
         deadline = cluster.deadline(connect_s if settings.is_member else None)
@@ -91,7 +96,9 @@ class ConsumerRuntime:
             self._topics.update()
             cluster.watch(self._watched_topics, lambda _: self._update_due.set())
             if settings.start == LATEST:
-                await self._fix_ends(min(deadline, cluster.deadline(_ENDS_WITHIN_S)))
+                await self._resolve_end_offsets(
+                    min(deadline, cluster.deadline(_END_OFFSETS_TIMEOUT_S))
+                )
             if self._closing is not None:
                 raise Closed("the consumer was closed while it started")
             self._spawn_tasks()
@@ -99,14 +106,18 @@ class ConsumerRuntime:
             await self._disconnect()
             raise
 
-    async def _fix_ends(self, deadline: float) -> None:
+    async def _resolve_end_offsets(self, deadline: float) -> None:
         if self._settings.is_member:
-            await self._topics.note_ends(deadline)
+            await self._topics.look_up_end_offsets(deadline)
             return
         try:
             await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
         except Timeout as error:
-            logger.warning("some partitions will begin where they end once reachable: %s", error)
+            logger.warning(
+                "some end offsets are unknown; those partitions will start at their end once "
+                "they are reachable: %s",
+                error,
+            )
 
     def _spawn_tasks(self) -> None:
         cluster, settings, scope = self.cluster, self._settings, self._scope
@@ -127,36 +138,32 @@ class ConsumerRuntime:
             )
             self._member.subscribe(self._topics.subscribed())
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        """Start a task without which reads would wait for ever, and that only `close` cancels."""
-
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and self._closing is None:
-                self.errors.cancelled(name)
-
-        self._scope.spawn(work, name).add_done_callback(ended)
+    def _task_cancelled(self, name: str) -> None:
+        if self._closing is None:
+            self.errors.cancelled(name)
 
     def _register_gauges(self) -> None:
         gauge, leases = self.cluster.metrics.gauge, self.subscriptions.leases
         states, now = self.subscriptions.assigned.values(), asyncio.get_running_loop().time
-        # Copied before they are walked, because another thread may ask.
+        # The gauges copy `states` before iterating, because another thread may read them.
         gauge("assigned-partitions", lambda: len(states))
         gauge("records-lag-max", lambda: max((each.lag or 0 for each in [*states]), default=0))
         gauge("fetch-buffer-bytes", lambda: sum(each.buffered_bytes for each in [*states]))
         gauge("unfinished-age-max", lambda: 1000 * leases.oldest_age_s(now()))
 
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
-        """See `Consumer.assign`."""
         if self._settings.is_member:
-            raise ConfigError("the group assigns partitions: give topics or assign, not both")
-        for place, state in list(self.subscriptions.assigned.items()):
-            if place not in offsets:
+            raise ConfigError(
+                "the group assigns partitions: pass topics or call assign(), not both"
+            )
+        for topic_partition, state in list(self.subscriptions.assigned.items()):
+            if topic_partition not in offsets:
                 if self._committer is not None:
                     self._committer.release(state)
                 self.subscriptions.remove(state)
         self._topics.assign_manually(offsets)
 
-    # --- changes of the cluster
+    # --- cluster changes
 
     def _watched_topics(self) -> Collection[str] | None:
         if self._topics.needs_all_topics:
@@ -171,20 +178,20 @@ class ConsumerRuntime:
             await self._update_due.wait()
 
     async def _review(self) -> None:
-        """Regularly look for the reasons for silence that no fetch response would tell."""
+        """Check periodically for forbidden topics, missing partitions, stalls and old leases."""
         cluster, overdue_s = self.cluster, self._settings.group.rebalance_timeout_ms / 1000
-        for turn in itertools.count(1):
-            for refusal in self._topics.refusals():
+        for count in itertools.count(1):
+            for refusal in self._topics.permanent_errors():
                 self.errors.report("reading a topic", refusal)
             await asyncio.sleep(_REVIEW_EVERY_S)
             self._topics.log_missing_partitions()
             self.stall_watch.sample(self.subscriptions.assigned.values())
             if self._committer is not None:
                 self.subscriptions.leases.log_overdue(cluster.deadline(0), overdue_s)
-            if turn % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:
+            if count % _REVIEWS_PER_REFRESH == 0 and not self._topics.needs_all_topics:
                 cluster.refresh_soon()
 
-    # --- the end
+    # --- closing
 
     def _task_failed(self, name: str, failure: BaseException) -> None:
         self.errors.fail(name.partition("/")[2], failure)
@@ -212,7 +219,6 @@ class ConsumerRuntime:
         return min(DRAIN_SHARE * timeout_s, timeout_s if wanted_ms is None else wanted_ms / 1000)
 
     async def close(self, timeout_s: float) -> None:
-        """See `Consumer.close`."""
         is_first = self._closing is None
         if self._closing is None:
             if self.cluster.closed:
@@ -221,12 +227,12 @@ class ConsumerRuntime:
             leaving = self._leave(timeout_s)
             self._closing = self._scope.spawn(self._close(leaving, timeout_s), "closing")
         if self.in_hook or self._closing.done():
-            return  # closing waits for the hook, so the hook cannot wait for it
-        assert self._leaving is not None, "closing begins with it"
+            return  # Closing waits for the hook, so the hook must not wait for closing.
+        assert self._leaving is not None, "closing must have started the leave task"
         self.subscriptions.leases.stop_waiting_for_caller()
         try:
             await asyncio.wait([self._closing], timeout=timeout_s)
-        finally:  # out of time, or cancelled: disconnect now
+        finally:  # If the wait timed out or was cancelled, disconnect immediately.
             self._leaving.cancel()
             await asyncio.wait([self._closing])
         hook_error = self._closing.result()
@@ -243,7 +249,10 @@ class ConsumerRuntime:
         if not leaving.cancelled():
             return leaving.result()
         if self._committer is not None:
-            text = f"group {self._settings.group_id}: closed before committing and leaving was done"
+            text = (
+                f"group {self._settings.group_id}: the consumer closed before it had committed "
+                "and left"
+            )
             logger.warning("%s", self.cluster.explain(text))
         return None
 

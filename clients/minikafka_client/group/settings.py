@@ -1,4 +1,4 @@
-"""The options of a group member, checked against the protocol that it uses."""
+"""Validates the options of a group member against its group protocol."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ _HEARTBEAT_INTERVAL_MS: Final = 3_000
 
 
 class GroupSettings(NamedTuple):
-    """Under KIP-848 the classic options have their defaults, for the fallback."""
+    """The validated group options of a consumer.
+
+    With the KIP-848 protocol, the classic options hold their defaults for use in the fallback.
+    """
 
     protocol: GroupProtocol
     instance_id: str | None
@@ -42,7 +45,7 @@ def group_settings(
     assignors: Sequence[str | Assignor] | None,
     server_assignor: str | None,
 ) -> GroupSettings:
-    """Fill in what is None. Raises ConfigError for an option that the protocol does not have."""
+    """Apply the defaults, and raise ConfigError for an option that the protocol lacks."""
     foreign: dict[str, tuple[object, str]]
     if protocol == "classic":
         foreign = {"server_assignor": (server_assignor, "use assignors")}
@@ -57,7 +60,7 @@ def group_settings(
             ),
         }
     else:
-        raise ConfigError(f"group_protocol is {protocol!r}: 'classic' or 'consumer'")
+        raise ConfigError(f"group_protocol is {protocol!r}, but must be 'classic' or 'consumer'")
     for name, (value, advice) in foreign.items():
         if value is not None:
             raise ConfigError(f"{name} is not an option of group_protocol={protocol!r}: {advice}")
@@ -68,7 +71,7 @@ def group_settings(
         heartbeat_interval_ms = min(_HEARTBEAT_INTERVAL_MS, session_timeout_ms // 3)
     elif heartbeat_interval_ms >= session_timeout_ms:
         logger.warning(
-            "the group will remove this member again and again: set heartbeat_interval_ms (%d) "
+            "the group will remove this member repeatedly: set heartbeat_interval_ms (%d) "
             "to at most a third of session_timeout_ms (%d)",
             heartbeat_interval_ms,
             session_timeout_ms,
@@ -88,7 +91,8 @@ def group_settings(
 def _assignors(given: Sequence[str | Assignor]) -> tuple[Assignor, ...]:
     if not given or not all(isinstance(each, Assignor) or each in ASSIGNORS for each in given):
         raise ConfigError(
-            f"assignors are {given!r}: a list of Assignor objects or of {', '.join(ASSIGNORS)}"
+            f"assignors are {given!r}: pass a list of Assignor objects or of the names "
+            f"{', '.join(ASSIGNORS)}"
         )
     return tuple(
         each

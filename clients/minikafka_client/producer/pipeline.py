@@ -1,4 +1,4 @@
-"""The parts of a started producer, wired together, and the operations that span several."""
+"""Connects the parts of a running producer and implements the operations that span them."""
 
 from __future__ import annotations
 
@@ -34,16 +34,16 @@ from minikafka_client.producer.transaction_manager import TransactionManager
 from minikafka_client.producer.transaction_requests import TransactionRequests
 from minikafka_client.serialization.records import RecordSerializer
 
-if TYPE_CHECKING:  # a program that only produces need not load it
+if TYPE_CHECKING:  # A program that only produces should not load the consumer.
     from minikafka_client.consumer import Consumer
 
 logger = logging.getLogger(__name__)
 
 
 class Pipeline:
-    """Lives from `Producer.start` to `Producer.close`, which documents the operations.
+    """The state of a producer between `Producer.start` and `Producer.close`.
 
-    Deadlines are loop times.
+    `Producer` documents the operations. Deadlines are event loop times.
     """
 
     def __init__(
@@ -74,13 +74,13 @@ class Pipeline:
         self.accumulator.update(topic)
 
     def deadline(self, timeout_ms: float | None) -> float:
-        """The end of a call; by default it may take `delivery_timeout_ms`."""
+        """Return the loop time at which a call times out. The default is `delivery_timeout_ms`."""
         return self.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
 
-    # --- life
+    # --- lifecycle
 
     async def start(self) -> None:
-        """Connect and obtain a producer id, or leave nothing behind."""
+        """Connect and obtain a producer id. On failure, close all connections."""
         cluster = self.cluster
         deadline = self.deadline(cluster.config.connect_timeout_ms)
         try:
@@ -95,9 +95,9 @@ class Pipeline:
         self.is_open = True
 
     async def close(self, deadline: float) -> None:
-        """Stop accepting records, deliver until the deadline, and fail the rest.
+        """Stop accepting records, deliver until the deadline, and fail the remaining records.
 
-        A second caller waits for the first.
+        A second caller waits for the first call to finish.
         """
         if self._closed is not None:
             with contextlib.suppress(TimeoutError):
@@ -107,7 +107,7 @@ class Pipeline:
         self._closed = asyncio.Event()
         self.is_open = False
         try:
-            await self._wind_down(deadline)
+            await self._finish_pending(deadline)
         finally:
             unsent = self.incomplete.describe()
             self.incomplete.fail_all(Closed(f"the producer was closed with {unsent}"))
@@ -116,7 +116,7 @@ class Pipeline:
             await self.cluster.close()
             await self._reporter.close(max(0, deadline - asyncio.get_running_loop().time()))
 
-    async def _wind_down(self, deadline: float) -> None:
+    async def _finish_pending(self, deadline: float) -> None:
         if self._transactions is not None:
             await self._transactions.close(Closed("the producer was closed"), deadline)
         elif deadline > asyncio.get_running_loop().time():
@@ -132,7 +132,7 @@ class Pipeline:
     # --- records
 
     def check_accepting(self) -> None:
-        """Raises the reason why no record can be sent now."""
+        """Raise Closed or a TransactionError if records cannot be sent now."""
         if not self.is_open:
             raise Closed("the producer is closed")
         if self._transactions is not None:
@@ -147,16 +147,16 @@ class Pipeline:
         partition: int | None,
         timestamp_ms: int | None,
     ) -> Delivery:
-        """Check and serialize a record, and queue it. If this raises, nothing was queued.
+        """Validate, serialize and queue a record. If this method raises, nothing was queued.
 
-        This runs for each record, so the checks are called only where they could object.
+        It runs for every record, so it calls the validation functions only when a cheap test fails.
         """
         if not self.is_open or self._transactions is not None:
             self.check_accepting()
         encoded_headers = encode_headers(check_headers(headers)) if headers else NO_HEADERS
         if partition is not None and (type(partition) is not int or partition < 0):
             partition = check_partition(partition)
-        now_ms = self.accumulator.turn_ms or self.accumulator.join_turn()
+        now_ms = self.accumulator.iteration_ms or self.accumulator.join_iteration()
         timestamp_ms = now_ms if timestamp_ms is None else check_timestamp(timestamp_ms)
         if self.serializer is None:
             if type(value) is not bytes or (key is not None and type(key) is not bytes):
@@ -183,20 +183,22 @@ class Pipeline:
     # --- waiting
 
     async def ready(self, timeout_ms: float | None) -> None:
-        """Wait for room in the buffer, and end a turn that has become long."""
-        if not self.incomplete.has_room:
+        """Wait for buffer space, or yield if the caller has kept the event loop busy."""
+        if not self.incomplete.has_free_space:
             try:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
-                    await self.sender.without_linger(self.incomplete.wait_for_room)
+                    await self.sender.without_linger(self.incomplete.wait_for_free_space)
             except TimeoutError:
-                raise BufferFull(f"no room in the buffer: {self.incomplete.describe()}") from None
-        elif self.accumulator.turn_is_long:
+                raise BufferFull(
+                    f"the buffer is still full: {self.incomplete.describe()}"
+                ) from None
+        elif self.accumulator.iteration_is_long:
             await yield_to_loop()
         if not self.is_open:
             raise Closed("the producer is closed")
 
     async def flush(self, deadline: float) -> None:
-        """Wait until every record accepted so far is complete. Raises Timeout."""
+        """Wait until every record accepted so far is complete. Raise Timeout at the deadline."""
         check_loop(self.loop)
         try:
             async with asyncio.timeout_at(deadline):
@@ -207,7 +209,7 @@ class Pipeline:
     # --- transactions
 
     def require_transactions(self) -> TransactionManager:
-        """Raises ConfigError for a producer without a transactional id."""
+        """Return the transaction manager. Raise ConfigError if there is no transactional id."""
         if self._transactions is None:
             raise ConfigError("transactions need Producer(..., transactional_id='a unique name')")
         return self._transactions
@@ -227,7 +229,10 @@ class Pipeline:
             transactions.fail(error)
             raise
         if offsets is not None:
-            staged = {place: OffsetAndEpoch(offset) for place, offset in offsets.items()}
+            staged = {
+                topic_partition: OffsetAndEpoch(offset)
+                for topic_partition, offset in offsets.items()
+            }
         await transactions.send_offsets(group, staged, deadline)
 
     async def commit_transaction(self, deadline: float) -> None:

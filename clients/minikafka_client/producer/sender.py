@@ -1,7 +1,8 @@
-"""Sends batches to their leaders.
+"""Sends batches to the leaders of their partitions.
 
-There is no sender task: `drain` runs after each turn of the loop in which records arrived, after
-each response, and when a linger time or a backoff ends. Tasks only connect and fetch metadata.
+There is no sender task. Instead, `drain` runs after each event loop iteration in which records
+arrived, after each response, and when a linger time or a backoff ends. Tasks are used only to
+connect and to fetch metadata.
 """
 
 from __future__ import annotations
@@ -36,27 +37,31 @@ from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.response_handler import ResponseHandler
 
 _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
-"""The contents of one request, by (topic, partition)."""
+"""The batches of one Produce request with their queues, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 8 << 20
-"""Without `max_request_bytes`; only a single batch may be larger."""
+"""The request size limit if `max_request_bytes` is not set. A single batch may exceed it."""
 _HEADER_BYTES: Final = 15
-"""The size prefix and a request's header, without the client id."""
+"""The size of a request's length prefix and header, excluding the client id."""
 _REQUEST_OVERHEAD_BYTES: Final = 16
 _BATCH_OVERHEAD_BYTES: Final = 16
-"""What a request has at most besides its transactional id, batches and their topics' names."""
-_SUSPICIOUS_BYTES: Final = 1_000_000
-"""Some services close a connection that brings a request of about this size."""
+"""Upper bounds on the fixed overhead of a request and of each batch in it. They exclude the
+transactional id and the topic names.
+"""
+_LARGE_REQUEST_BYTES: Final = 1_000_000
+"""Some hosted Kafka services close the connection when a request is about this large."""
 _BROKER_TIMEOUT_SHARE: Final = 0.9
-"""The broker should report missing replicas before the client gives up the connection."""
+"""The fraction of the request timeout that the broker gets, so that it reports missing replicas
+before the client closes the connection.
+"""
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
 _TIMER_SLACK_S: Final = 0.001
 
 
 class Sender:
-    """Owns the requests in flight, at most `max_in_flight` for each broker.
+    """Sends Produce requests, with at most `max_in_flight` unanswered per broker.
 
-    `on_metadata` receives the topics that the sender had to refresh.
+    `on_metadata` receives the new metadata of each topic that the sender has refreshed.
     """
 
     def __init__(
@@ -79,7 +84,7 @@ class Sender:
         self._loop = asyncio.get_running_loop()
         self._timeout_s = cluster.config.request_timeout_s
         self._header_bytes = _HEADER_BYTES + len((cluster.config.client_id or "").encode())
-        self._room_bytes = (config.max_request_bytes or _REQUEST_MAX_BYTES) - (
+        self._request_capacity_bytes = (config.max_request_bytes or _REQUEST_MAX_BYTES) - (
             self._header_bytes + _REQUEST_OVERHEAD_BYTES + len(config.transactional_id or "")
         )
         self._in_flight: defaultdict[int, int] = defaultdict(int)
@@ -94,18 +99,18 @@ class Sender:
     # --- when to send
 
     def drain(self) -> None:
-        """Send whatever may be sent now."""
+        """Send every batch that is ready to be sent."""
         while self.queues and (requests := self._collect()):
             for leader, batches in requests.items():
                 self._send(leader, batches)
 
     def send_now(self, batch: ProducerBatch) -> None:
-        """Drain for a caller that awaits an open batch, unless its leader is busy anyway."""
+        """Send early because a caller awaits `batch`, unless its leader has requests in flight."""
         if not self._in_flight[self._cluster.leader(batch.topic, batch.partition)]:
             self.drain()
 
     async def without_linger(self, wait: Callable[[], Awaitable[None]]) -> None:
-        """Send open batches at once for as long as `wait` takes."""
+        """Await `wait()`, and send open batches without lingering in the meantime."""
         self._flush_count += 1
         try:
             self.drain()
@@ -114,12 +119,11 @@ class Sender:
             self._flush_count -= 1
 
     def close(self) -> None:
-        """Stop the timer."""
         if self._timer is not None:
             self._timer.cancel()
 
     def _collect(self) -> dict[int, _Batches]:
-        """Take at most one batch from each queue; returns them by leader."""
+        """Take at most one ready batch from each queue, and return the batches by leader."""
         requests: dict[int, _Batches] = {}
         sizes: dict[int, int] = {}
         for queue in list(self.queues):
@@ -131,7 +135,7 @@ class Sender:
             if self._in_flight[leader] >= self._config.max_in_flight:
                 continue
             size = sizes.get(leader, 0) + _BATCH_OVERHEAD_BYTES + len(queue.topic)
-            is_full = leader in sizes and size + batch.size_bytes > self._room_bytes
+            is_full = leader in sizes and size + batch.size_bytes > self._request_capacity_bytes
             if is_full or not self._is_ready(queue, batch, leader):
                 continue
             queue.take(leader)
@@ -144,10 +148,10 @@ class Sender:
         return requests
 
     def _is_ready(self, queue: PartitionQueue, batch: ProducerBatch, leader: int) -> bool:
-        """Whether the batch can be sent now. If not, something will call `drain` again."""
+        """Return whether the batch can be sent now. If not, ensure that `drain` runs again."""
         filling = batch.size_bytes < batch.limit_bytes and not self._flush_count
-        # A broker serves a connection's requests one at a time, so small ones in a row only wait
-        # for each other. Measured: bench/sdk/latency.py.
+        # A broker serves a connection's requests one at a time, so pipelining small batches gains
+        # nothing. See bench/sdk/latency.py.
         if queue.in_flight and (filling or not queue.may_pipeline(leader)):
             return False
         due = queue.not_before
@@ -181,7 +185,7 @@ class Sender:
 
     def _send(self, leader: int, batches: _Batches) -> None:
         channel = self._cluster.connected(leader)
-        assert channel is not None, "_is_ready has checked it in this turn"
+        assert channel is not None, "_is_ready has just checked the connection"
         try:
             version = channel.version_of(ApiKey.PRODUCE, self._admission.produce_at_most)
         except UnsupportedApi as error:
@@ -190,7 +194,7 @@ class Sender:
         body = encode_parts(self._request(batches), version)
         limit = self._config.max_request_bytes
         if limit is not None and self._header_bytes + sum(map(len, body)) > limit:
-            self._send_apart(leader, batches)
+            self._send_separately(leader, batches)
             return
         if self._config.acks:
             self._in_flight[leader] += 1
@@ -204,11 +208,15 @@ class Sender:
         if self._unconfirmed_bytes[leader] >= _UNCONFIRMED_MAX_BYTES:
             self._confirm(leader, channel)
 
-    def _send_apart(self, leader: int, batches: _Batches) -> None:
-        """The request is too large: a record is, or compression has made a batch larger."""
-        for place, (queue, batch) in batches.items():
+    def _send_separately(self, leader: int, batches: _Batches) -> None:
+        """Send the batches of an oversized request separately, or split a single batch.
+
+        A request can exceed the limit because of one large record, or because compression enlarged
+        a batch.
+        """
+        for topic_partition, (queue, batch) in batches.items():
             if len(batches) > 1:
-                self._send(leader, {place: (queue, batch)})
+                self._send(leader, {topic_partition: (queue, batch)})
             else:
                 self._responses.handle_oversized(queue, batch)
                 self.queues[queue] = None
@@ -261,9 +269,9 @@ class Sender:
     # --- acks=0
 
     def _confirm(self, leader: int, channel: Channel) -> asyncio.Event:
-        """Send a request whose response shows that the broker has read all before it.
+        """Send an ApiVersions request, whose response proves that earlier requests were read.
 
-        It counts as in flight, which keeps records from piling up in the connection's write buffer.
+        The request counts as in flight, which stops records from piling up in the write buffer.
         """
         ended = asyncio.Event()
 
@@ -278,7 +286,7 @@ class Sender:
         return ended
 
     async def wait_until_read(self) -> None:
-        """Wait until the brokers have read what was sent with acks=0; closing would discard it."""
+        """Wait until the brokers have read all acks=0 records, which a close would lose."""
         for leader in list(self._unconfirmed_bytes):
             if (channel := self._cluster.connected(leader)) is not None:
                 await self._confirm(leader, channel).wait()
@@ -296,7 +304,8 @@ class Sender:
             return
         error = attempt.exception()
         waiting = [q for q in self.queues if self._cluster.leader(q.topic, q.partition) == leader]
-        if error is None or not waiting:  # their leader may have changed during the attempt
+        # The queues may have moved to another leader during the attempt.
+        if error is None or not waiting:
             self.drain()
             return
         for queue in waiting:
@@ -309,7 +318,7 @@ class Sender:
             self._refresh = self._cluster.scope.spawn(self._refresh_stale_topics(), "find leaders")
 
     async def _refresh_stale_topics(self) -> None:
-        """Runs for as long as `drain` finds batches without a reachable leader."""
+        """Refresh metadata with backoff for as long as some batches have no reachable leader."""
         backoff = self._cluster.backoff()
         while self._stale_topics:
             await asyncio.sleep(backoff.next_delay_s())
@@ -335,8 +344,8 @@ class Sender:
 
 
 def _no_response(batches: _Batches, failure: ChannelError | None) -> NotConnected:
-    text = str(failure or "missing in the response")
+    text = str(failure or "the partition is missing from the Produce response")
     size = sum(len(batch.encoded) for _, batch in batches.values())
-    if isinstance(failure, ConnectionLost) and size >= _SUSPICIOUS_BYTES:
-        text += f" (if the broker takes no request of {size} bytes, set max_request_bytes)"
+    if isinstance(failure, ConnectionLost) and size >= _LARGE_REQUEST_BYTES:
+        text += f" (if the broker rejects requests of {size} bytes, set max_request_bytes)"
     return NotConnected(text)

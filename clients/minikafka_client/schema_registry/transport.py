@@ -1,6 +1,6 @@
-"""HTTP requests to a schema registry: authentication, failover between addresses, retries.
+"""Sends HTTP requests to a schema registry, with authentication, failover and retries.
 
-Requests are rare because their results are cached, so no connection is kept between them.
+Requests are rare because their results are cached, so connections are not reused.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _NOT_FOUND: Final = 404
 
 
 class Transport:
-    """Sends each request to the address that had the last answer, then to the others in turn."""
+    """Sends each request to the URL that responded last, and fails over to the other URLs."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class Transport:
     ) -> None:
         self._urls = [_parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         if not self._urls:
-            raise ConfigError("no schema registry URL")
+            raise ConfigError("no schema registry URL was given")
         if basic_auth is not None and (bearer_token is not None or isinstance(basic_auth, str)):
             raise ConfigError("pass either basic_auth=(user, password) or bearer_token")
         self._headers = {
@@ -67,33 +67,36 @@ class Transport:
 
     @property
     def address_count(self) -> int:
-        """How many URLs there are."""
         return len(self._urls)
 
     async def request(self, method: str, path: str, body: str | None = None) -> Any:
-        """The parsed JSON of the response. Raises SchemaRegistryError within the timeout."""
+        """Send a request with retries and return the parsed JSON response.
+
+        Raise SchemaRegistryError if the request is rejected or the timeout expires.
+        """
         failures: dict[int, SchemaRegistryError] = {}
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await self._try_in_turn(method, path, body, failures)
+                return await self._try_each_url(method, path, body, failures)
         except TimeoutError:
             text = "; ".join(map(str, failures.values())) or "no answer from the schema registry"
             status = next((each.status for each in failures.values() if each.status), None)
             raise SchemaRegistryError(f"timed out: {text}", status, retriable=True) from None
 
-    async def _try_in_turn(
+    async def _try_each_url(
         self, method: str, path: str, body: str | None, failures: dict[int, SchemaRegistryError]
     ) -> Any:
         backoff = Backoff(random_source(), 100, 1000)
-        for turn in count(self._preferred):
-            index = turn % len(self._urls)
+        for attempt in count(self._preferred):
+            index = attempt % len(self._urls)
             if index in failures:
                 await asyncio.sleep(backoff.next_delay_s())
             try:
                 document = await self._attempt(self._urls[index], method, path, body)
             except SchemaRegistryError as error:
                 if error.status == _NOT_FOUND:
-                    self._preferred = index + 1  # the next node may be further ahead
+                    # The next node may already have replicated the schema.
+                    self._preferred = index + 1
                 if not error.retriable:
                     raise
                 if index not in failures:
@@ -107,7 +110,7 @@ class Transport:
     async def _attempt(self, url: SplitResult, method: str, path: str, body: str | None) -> Any:
         target = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}{path}"
         where = f"schema registry: {method} {target}"
-        # A share of the time, so that a silent address leaves some for the others.
+        # Each URL gets a share of the time, so that an unresponsive one leaves time for the others.
         share_s = 0.9 * self._timeout_s / len(self._urls)
         try:
             headers = await self._headers_for(url, share_s)
@@ -145,7 +148,9 @@ class Transport:
             async for chunk in response.content.iter_any():
                 content += chunk
                 if len(content) > _RESPONSE_MAX_BYTES:
-                    raise SchemaRegistryError(f"a response of over {_RESPONSE_MAX_BYTES} bytes")
+                    raise SchemaRegistryError(
+                        f"the response is larger than {_RESPONSE_MAX_BYTES} bytes"
+                    )
             return response.status, content
 
 
@@ -157,7 +162,7 @@ def _read_response(where: str, status: int, content: bytearray) -> Any:
     if status < 300 and document is not None:
         return document
     fields = document if isinstance(document, dict) else {}
-    message = fields.get("message") or "not a registry's response"
+    message = fields.get("message") or "the response is not from a schema registry"
     if status == _UNAUTHORIZED:
         message = f"{fields.get('message', 'Unauthorized')}: check basic_auth or bearer_token"
     raise SchemaRegistryError(
@@ -174,8 +179,8 @@ def _parse(text: str) -> SplitResult:
         is_valid = url.scheme in ("http", "https") and url.hostname and url.port != 0
     except ValueError:
         is_valid = False
-    if not is_valid:  # not quoted: it may hold a password
-        raise ConfigError("a schema registry URL has the form http[s]://host[:port][/path]")
+    if not is_valid:  # The message omits the URL, which may contain a password.
+        raise ConfigError("a schema registry URL must have the form http[s]://host[:port][/path]")
     return url
 
 

@@ -1,4 +1,4 @@
-"""How a serializer of any format finds the schema id that it writes."""
+"""Finds the schema id that a serializer writes, in the same way for every schema format."""
 
 import json
 from abc import abstractmethod
@@ -27,7 +27,19 @@ from minikafka_client.serialization.interfaces import SerializationContext, Seri
 
 
 class SerializerOptions(TypedDict, total=False):
-    """The options of all registry serializers, named as Confluent's."""
+    """The keyword arguments that all registry serializers accept, named as in Confluent's.
+
+    Attributes:
+        auto_register_schemas: Whether to register the schema if the subject lacks it. If False, the
+            schema must already be registered. Defaults to True unless `use_latest_version` is set.
+        use_latest_version: Whether to write with the subject's latest schema, which is looked up
+            once per topic. It cannot be combined with `auto_register_schemas=True`. Defaults to
+            False.
+        normalize_schemas: Whether the registry normalizes the schema when it is registered or
+            looked up. Defaults to False.
+        subject_name_strategy: The function that names the subject. Defaults to
+            `topic_name_strategy`.
+    """
 
     auto_register_schemas: bool
     use_latest_version: bool
@@ -36,7 +48,7 @@ class SerializerOptions(TypedDict, total=False):
 
 
 class WriterSchema(NamedTuple):
-    """A schema to write with. `subject` has the context in which the registry found it."""
+    """The schema that a serializer writes with. `subject` includes the context prefix."""
 
     schema_id: int
     schema: Schema
@@ -53,7 +65,7 @@ class Registration:
         if unknown := sorted(options.keys() - known.keys()):
             raise UnknownOption(f"{unknown[0]} is not one of the options {', '.join(known)}")
         if not isinstance(registry, SchemaRegistry):
-            raise ConfigError("the first argument of a serializer is a SchemaRegistry")
+            raise ConfigError("the first argument of a serializer must be a SchemaRegistry")
         self.registry = registry
         self.subject_of = options.get("subject_name_strategy", topic_name_strategy)
         self.uses_latest = options.get("use_latest_version", False)
@@ -64,12 +76,18 @@ class Registration:
             raise ConfigError("use_latest_version and auto_register_schemas exclude each other")
 
     async def writer_schema(self, subject: str, schema: Schema | None) -> WriterSchema:
-        """What to write with, by default the latest. Raises SchemaRegistryError, ConfigError."""
+        """Register or look up `schema`, or fetch the subject's latest one, as the options require.
+
+        Raise SchemaRegistryError if the request fails, and ConfigError if the latest schema has
+        another format.
+        """
         registry, normalize = self.registry, self.normalizes
         if self.uses_latest or schema is None:
-            latest = await registry.lag.wait_out(partial(registry.get_version, subject))
+            latest = await registry.lag.retry_not_found(partial(registry.get_version, subject))
             if (kind := latest.schema.schema_type) != self._schema_type:
-                raise ConfigError(f"the latest of {subject} is {kind}, not {self._schema_type}")
+                raise ConfigError(
+                    f"the latest schema of {subject} is {kind}, not {self._schema_type}"
+                )
             return WriterSchema(latest.schema_id, latest.schema, qualified(latest.subject, subject))
         if self._registers:
             schema_id = await registry.register(subject, schema, normalize=normalize)
@@ -86,17 +104,17 @@ class Registration:
         return WriterSchema(found.schema_id, schema, qualified(found.subject, subject))
 
     async def version_of(self, subject: str, schema: Schema) -> int:
-        """The version of a schema that another one refers to, registered first if allowed."""
+        """Return the version of a referenced schema, after registering it if that is allowed."""
         await self.writer_schema(subject, schema)
         return (await self._lookup(subject, schema)).version
 
     async def _lookup(self, subject: str, schema: Schema) -> RegisteredSchema:
         ask = partial(self.registry.lookup, subject, schema, normalize=self.normalizes)
-        return await self.registry.lag.wait_out(ask)
+        return await self.registry.lag.retry_not_found(ask)
 
 
 class DocumentSerializer(Serializer[T]):
-    """A serializer for dicts, lists and scalars whose schema is a JSON document."""
+    """The base class of the serializers whose schema is a JSON document: Avro and JSON Schema."""
 
     _schema_type: ClassVar[SchemaType]
 
@@ -109,7 +127,6 @@ class DocumentSerializer(Serializer[T]):
         validate: bool = True,
         **options: Unpack[SerializerOptions],
     ) -> None:
-        """`schema` may be left out with `use_latest_version`. Raises ConfigError."""
         self._registration = Registration(registry, self._schema_type, options)
         self._validate = validate
         self._to_dict = to_dict
@@ -123,25 +140,34 @@ class DocumentSerializer(Serializer[T]):
                 raise ConfigError(f"the schema is not valid: {error!r}") from error
 
     async def bind(self, context: SerializationContext) -> Callable[[T], bytes]:
-        """Find the schema id for the topic. Raises SchemaRegistryError."""
+        """Register or look up the schema for a topic, and return the serializing function.
+
+        Args:
+            context: The topic and the field to serialize.
+
+        Raises:
+            ConfigError: The subject's latest schema has another format, or the subject name
+                strategy needs a record name that the schema lacks.
+            SchemaRegistryError: The registry rejected the request or could not be reached.
+        """
         registration, to_dict = self._registration, self._to_dict
         name = None if self._schema is None else self._record_name(json.loads(self._schema.text))
         subject = registration.subject_of(context, name)
         schema_id, schema, found_under = await registration.writer_schema(subject, self._schema)
         registry = registration.registry
         resolve = partial(registry.with_references, schema, found_under)
-        encode = self._compile(await registry.lag.wait_out(resolve))
+        encode = self._compile(await registry.lag.retry_not_found(resolve))
         head = prefix(schema_id)
         return lambda data: head + encode(data if to_dict is None else to_dict(data))
 
     def _check(self, schema: Schema) -> None:
-        """Raises if a schema without references, given by the caller, is not valid."""
+        """Raise an exception if the application's schema, which has no references, is invalid."""
         self._compile(ResolvedSchema(schema, {}))
 
     @abstractmethod
     def _record_name(self, document: Any) -> str | None:
-        """The name of the type that a parsed schema describes."""
+        """Return the name of the type that a parsed schema describes, or None."""
 
     @abstractmethod
     def _compile(self, writer: ResolvedSchema) -> Callable[[Any], bytes]:
-        """The encoder for this schema."""
+        """Return a function that encodes values with this schema."""

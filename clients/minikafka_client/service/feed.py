@@ -1,4 +1,4 @@
-"""The service's side of its consumer: reading, flow control, commits and rebalances."""
+"""Drives a service's consumer: reading, flow control, commits and rebalances."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _RESUME_BELOW_FILL: Final = 0.5
 
 @dataclass(frozen=True)
 class FeedSettings:
-    """The arguments of `Service` with the same names."""
+    """The validated reading and commit options that `Service` documents."""
 
     order: Order
     max_pending: int
@@ -41,17 +41,17 @@ class FeedSettings:
 
     def __post_init__(self) -> None:
         if self.order not in get_args(Order):
-            raise ConfigError(f"order is {self.order!r}: 'key', 'partition' or 'none'")
+            raise ConfigError(f"order is {self.order!r}, but must be 'key', 'partition' or 'none'")
         at_least("max_pending", self.max_pending, 1)
         at_least("commit_interval_ms", self.commit_interval_ms, 1)
         at_least("drain_timeout_ms", self.drain_timeout_ms, 0)
 
 
 class Feed:
-    """Owns the consumer and a window for each of its partitions.
+    """Feeds a consumer's records to the scheduler, with one window for each partition.
 
-    `make_consumer` takes the consumer's options. The application's rebalance hooks among `options`
-    are called while no handler runs for the partitions concerned.
+    `make_consumer` is called with the consumer's options. The application's rebalance hooks in
+    `options` are called while no handler is running for the affected partitions.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class Feed:
     ) -> None:
         self.windows: dict[tuple[str, int], PartitionWindow] = {}
         self.problem: str | None = None
-        """Why the last exchange with the group's coordinator failed."""
+        """The reason why the last request to the group's coordinator failed, or None."""
         self._settings = settings
         self._scheduler = scheduler
         hooks = {"on_assigned": self._assigned, "on_revoked": self._revoked, "on_lost": self._lost}
@@ -78,7 +78,10 @@ class Feed:
     # --- reading
 
     async def read(self) -> None:
-        """Submit records until the consumer is stopped. Raises its errors unless retriable."""
+        """Submit records to the scheduler until the consumer is stopped.
+
+        The consumer's retriable errors are logged, and its other errors are raised.
+        """
         while True:
             try:
                 async for record in self.consumer:
@@ -86,34 +89,37 @@ class Feed:
                     self._scheduler.submit(window, record)
                     if window.fill >= 1:
                         window.paused = True
-                        self.consumer.pause(window.place)
+                        self.consumer.pause(window.topic_partition)
                 return
             except ClientError as error:
                 if not error.retriable or self.consumer.failure is not None:
                     raise
-                logger.warning("reading goes on after: %s", error)
+                logger.warning("continuing to read after a retriable error: %s", error)
 
-    def resume_if_room(self, window: PartitionWindow) -> None:
-        """Read a paused partition again once its window has emptied enough."""
+    def resume_if_drained(self, window: PartitionWindow) -> None:
+        """Resume a paused partition once its window is at most half full."""
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
-            if window.place in self.consumer.assignment:
-                self.consumer.resume(window.place)
+            if window.topic_partition in self.consumer.assignment:
+                self.consumer.resume(window.topic_partition)
 
     def lag(self) -> dict[TopicPartition, int]:
-        """See `Service.lag`."""
         lags = {}
         for window in [*self.windows.values()]:
-            # Seen from another thread, the partition may be gone at any moment.
+            # When another thread calls this, the partition may be revoked at any moment.
             with contextlib.suppress(ConfigError, Closed):
-                if (unread := self.consumer.lag(window.place)) is not None:
-                    lags[window.place] = unread + window.unfinished_count
+                if (unread := self.consumer.lag(window.topic_partition)) is not None:
+                    lags[window.topic_partition] = unread + window.unfinished_count
         return lags
 
     # --- commits
 
     async def commit_periodically(self) -> None:
-        """With nothing to commit, it probes the coordinator, so that `problem` stays current."""
+        """Commit the finished offsets at each commit interval.
+
+        When there is nothing to commit, probe the coordinator instead, so that `problem` stays
+        current.
+        """
         now = asyncio.get_running_loop().time
         last_contact = now()
         while True:
@@ -132,7 +138,7 @@ class Feed:
                 self.problem = str(error)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
-        """Returns whether there was anything new. Raises ClientError."""
+        """Commit the windows' finished offsets, and return whether any of them was new."""
         for window in windows:
             await self._follow_position(window)
         offsets = {
@@ -140,50 +146,60 @@ class Feed:
             for window in windows
             if (offset := window.finished_offset) is not None
             and offset != window.committed_offset
-            and self.windows.get(window.place) is window
+            and self.windows.get(window.topic_partition) is window
         }
         if offsets:
-            by_place = {window.place: offset for window, offset in offsets.items()}
-            await self.consumer.commit(by_place, timeout_ms=timeout_ms)
+            by_partition = {window.topic_partition: offset for window, offset in offsets.items()}
+            await self.consumer.commit(by_partition, timeout_ms=timeout_ms)
         for window, offset in offsets.items():
             window.committed_offset = offset
         return bool(offsets)
 
     async def _follow_position(self, window: PartitionWindow) -> None:
-        """An idle partition is finished up to its position, past any transaction markers."""
-        consumer, place = self.consumer, window.place
-        if not window.jobs and place in consumer.assignment and consumer.lag(place) is not None:
-            position = await consumer.position(place, _COORDINATOR_TIMEOUT_MS)
+        """Advance an idle window to the consumer's position, which is past transaction markers."""
+        consumer, topic_partition = self.consumer, window.topic_partition
+        if (
+            not window.jobs
+            and topic_partition in consumer.assignment
+            and consumer.lag(topic_partition) is not None
+        ):
+            position = await consumer.position(topic_partition, _COORDINATOR_TIMEOUT_MS)
             if not window.jobs:
                 window.finished_offset = position
 
     # --- rebalances
 
-    async def _assigned(self, places: list[TopicPartition]) -> None:
-        await self._call(self._hooks["on_assigned"], places)
+    async def _assigned(self, partitions: list[TopicPartition]) -> None:
+        await self._call(self._hooks["on_assigned"], partitions)
         settings = self._settings
-        for place in places:
-            self.windows[place] = PartitionWindow(place, settings.order, settings.max_pending)
+        for topic_partition in partitions:
+            self.windows[topic_partition] = PartitionWindow(
+                topic_partition, settings.order, settings.max_pending
+            )
 
-    async def _revoked(self, places: list[TopicPartition]) -> None:
-        windows = [self.windows[place] for place in places]
-        # The hook and the commit that follow the drain must fit into the rebalance, too.
+    async def _revoked(self, partitions: list[TopicPartition]) -> None:
+        windows = [self.windows[topic_partition] for topic_partition in partitions]
+        # The hook and the commit after the drain must also fit into the rebalance timeout.
         drain_ms = min(self._settings.drain_timeout_ms, self._rebalance_timeout_ms / 2)
         try:
             await self._scheduler.drain(windows, drain_ms / 1000)
-            await self._call(self._hooks["on_revoked"], places)
+            await self._call(self._hooks["on_revoked"], partitions)
             try:
                 await self._commit(windows, self._rebalance_timeout_ms / 4)
             except ClientError as error:
-                logger.warning("finished records will be handled again: %s", error)
+                logger.warning(
+                    "the commit failed, so finished records will be handled again: %s", error
+                )
         finally:
-            for place in places:
-                del self.windows[place]
+            for topic_partition in partitions:
+                del self.windows[topic_partition]
 
-    async def _lost(self, places: list[TopicPartition]) -> None:
-        await self._scheduler.drain([self.windows.pop(place) for place in places], 0)
-        await self._call(self._hooks["on_lost"] or self._hooks["on_revoked"], places)
+    async def _lost(self, partitions: list[TopicPartition]) -> None:
+        await self._scheduler.drain(
+            [self.windows.pop(topic_partition) for topic_partition in partitions], 0
+        )
+        await self._call(self._hooks["on_lost"] or self._hooks["on_revoked"], partitions)
 
-    async def _call(self, hook: RebalanceHook | None, places: list[TopicPartition]) -> None:
+    async def _call(self, hook: RebalanceHook | None, partitions: list[TopicPartition]) -> None:
         if hook is not None:
-            await call_hook(hook, places)
+            await call_hook(hook, partitions)

@@ -1,23 +1,26 @@
-"""The life of a service from start to shutdown, whether it reads a consumer group or a queue."""
+"""The lifecycle that `Service` and `ShareService` share, from startup to shutdown."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import os
+import signal
+import threading
 from abc import ABC, abstractmethod
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack, contextmanager
 from signal import Signals
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from minikafka.runtime.tasks import Scope, call_in_loop
+from minikafka_client.cluster.lifetime import spawn_essential
 from minikafka_client.config import at_least
 from minikafka_client.consumer import Stall
 from minikafka_client.errors import ClientError, Closed
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.service.health import Health, State, Watchdog
 from minikafka_client.service.processor import RecordProcessor
-from minikafka_client.service.signals import on_signals
 from minikafka_client.service.work import Work
 
 logger = logging.getLogger(__name__)
@@ -32,7 +35,10 @@ class _Client(Protocol):
 
 
 class Condition(NamedTuple):
-    """What a service's health is judged by; `problem` concerns its contact with the brokers."""
+    """The facts from which a service's health is computed.
+
+    `problem` describes a failure to communicate with the brokers.
+    """
 
     problem: str | None
     in_progress: Sequence[Work]
@@ -41,7 +47,7 @@ class Condition(NamedTuple):
 
 
 class ServiceLoop(ABC):
-    """Owns the service's state. A subclass sets `_consumer`, reads from it, and drains."""
+    """The base class of the services. A subclass sets `_consumer`, reads from it, and drains."""
 
     _consumer: _Client
 
@@ -64,17 +70,23 @@ class ServiceLoop(ABC):
         self._failure: BaseException | None = None
 
     async def run(self) -> None:
-        """Serve until `stop` or a stop signal, then drain, commit and leave the group.
+        """Handle records until `stop` is called or a stop signal arrives, and then shut down.
 
-        That takes at most `drain_timeout_ms` plus `close_timeout_ms`. Cancelling this call or a
-        second signal skips the drain. Raises what has stopped the service: HandlerError,
-        DeserializationError, or a ClientError of the start or that is not retriable.
+        The shutdown finishes the records in progress, commits and leaves the group. It takes at
+        most `drain_timeout_ms` plus `close_timeout_ms`. Cancelling this call, or sending a second
+        signal, skips the wait for the records in progress.
+
+        Raises:
+            HandlerError: A `Service` without a dead-letter topic ran out of attempts for a record.
+            DeserializationError: A `Service` without a dead-letter topic read an unreadable record.
+            Closed: The service has already been run.
+            ClientError: The service could not start, or hit an error that is not retriable.
         """
         if self._state != "new":
-            raise Closed("a Service runs only once")
+            raise Closed("a Service runs only once: create a new one to run again")
         self._state, self._loop = "starting", asyncio.get_running_loop()
         try:
-            with on_signals(self._stop_signals, self._signalled):
+            with _on_signals(self._stop_signals, self._signalled):
                 await self._serve()
         finally:
             self._state = "stopped" if self._failure is None else "failed"
@@ -82,9 +94,9 @@ class ServiceLoop(ABC):
             raise self._failure
 
     def stop(self) -> None:
-        """Begin an orderly shutdown; `run` returns when it is over.
+        """Begin a graceful shutdown. `run` returns when the shutdown is complete.
 
-        A handler or another thread may call this.
+        This method is thread-safe, and a handler may call it.
         """
         if self._loop is None:
             self._stop()
@@ -92,7 +104,7 @@ class ServiceLoop(ABC):
             call_in_loop(self._loop, self._stop)
 
     def health(self) -> Health:
-        """The current condition, without any request. Any thread may ask."""
+        """Return the service's current `Health`. This sends no request and is thread-safe."""
         state, (problem, jobs, stalls, assignment) = self._state, self._condition()
         if self._failure is not None:
             problem = str(self._failure)
@@ -102,51 +114,50 @@ class ServiceLoop(ABC):
         return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
 
     def metrics(self) -> dict[str, float]:
-        """The consumer's metrics and the handler's, by name."""
+        """Return the metrics of the consumer and of the handler, by name."""
         return self._consumer.metrics() | self._processor.metrics.snapshot()
 
     @abstractmethod
     def lag(self) -> dict[TopicPartition, int]:
-        """The records that are not finished, by partition."""
+        """Return the number of unfinished records in each partition."""
 
     @abstractmethod
     def _condition(self) -> Condition:
-        """Any thread may ask."""
+        """Return the facts for `health`. This must be thread-safe."""
 
     @abstractmethod
     async def _read(self, scope: Scope) -> None:
-        """Have records handled until the drain begins; the consumer is started."""
+        """Read and handle records until the drain begins. The consumer is already started."""
 
     @abstractmethod
     def _begin_drain(self, timeout_s: float) -> None:
-        """Take no more records. A later call may shorten the time that is left."""
+        """Stop reading new records. A later call may shorten the remaining time."""
 
     @abstractmethod
     async def _drain(self, timeout_s: float) -> None:
-        """Finish what has started within the timeout, and cancel the rest."""
+        """Wait up to `timeout_s` for the records in progress, and then cancel the rest."""
 
     async def _serve(self) -> None:
         scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
         async with AsyncExitStack() as shutdown:
             if dead_letters is not None:
-                # No flush: the record of an unacknowledged dead letter is not finished.
+                # Do not flush, because a record with an unacknowledged dead letter is not committed
+                # anyway.
                 shutdown.push_async_callback(dead_letters.producer.close, 0)
-            shutdown.push_async_callback(self._consumer.close)  # commits
+            # Closing the consumer commits the finished records.
+            shutdown.push_async_callback(self._consumer.close)
             shutdown.push_async_callback(scope.close)
             shutdown.push_async_callback(self._drain, 0)
             shutdown.callback(self._stop)
-            self._spawn(scope, self._watchdog.run(), "watchdog")
-            self._spawn(scope, self._start_and_read(scope), "reader")
+            spawn_essential(scope, self._task_cancelled, self._watchdog.run(), "watchdog")
+            spawn_essential(scope, self._task_cancelled, self._start_and_read(scope), "reader")
             await self._stopping.wait()
             await self._drain(self._drain_timeout_s)
 
-    def _spawn(self, scope: Scope, work: Coroutine[Any, Any, None], name: str) -> None:
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and not self._stopping.is_set():
-                text = f"the application has cancelled the service's task {name!r}"
-                self._fail(name, ClientError(text))
-
-        scope.spawn(work, name).add_done_callback(ended)
+    def _task_cancelled(self, name: str) -> None:
+        if not self._stopping.is_set():
+            text = f"the application has cancelled the service's task {name!r}"
+            self._fail(name, ClientError(text))
 
     def _stop(self) -> None:
         if self._state == "running":
@@ -173,5 +184,50 @@ class ServiceLoop(ABC):
         if self._failure is None:
             self._failure = failure
         else:
-            logger.error("%s failed, too", task_name, exc_info=failure)
+            logger.error(
+                "%s also failed while the service was stopping", task_name, exc_info=failure
+            )
         self.stop()
+
+
+class _SignalHandler:
+    """One of a chain of handlers for a signal. `loop.add_signal_handler` would keep only one."""
+
+    def __init__(self, number: Signals, callback: Callable[[], None]) -> None:
+        self.active = True
+        self._callback = callback
+        self._loop = asyncio.get_running_loop()
+        self._pid = os.getpid()
+        self.previous = signal.getsignal(number)
+        signal.signal(number, self)
+
+    def __call__(self, number: int, frame: object) -> None:
+        # In a forked child, restore the previous handler so that `terminate()` still works.
+        if os.getpid() != self._pid:
+            signal.signal(number, self.previous or signal.SIG_DFL)
+            signal.raise_signal(number)
+            return
+        if self.active:
+            self._loop.call_soon_threadsafe(self._callback)
+        if isinstance(self.previous, _SignalHandler):
+            self.previous(number, frame)
+
+
+@contextmanager
+def _on_signals(numbers: Iterable[Signals], callback: Callable[[], None]) -> Iterator[None]:
+    """Call `callback` on the event loop for each of these signals while the block runs.
+
+    This does nothing outside the main thread, where Python cannot handle signals.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    handlers = {number: _SignalHandler(number, callback) for number in numbers if is_main}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            handler.active = False
+            while (
+                isinstance(current := signal.getsignal(number), _SignalHandler)
+                and not current.active
+            ):
+                signal.signal(number, current.previous or signal.SIG_DFL)

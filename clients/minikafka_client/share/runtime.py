@@ -1,20 +1,20 @@
-"""A started share consumer: its sessions, the tasks that serve them, and their end."""
+"""Runs the share sessions and the background tasks of a share consumer, and closes them."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Coroutine
 from contextvars import copy_context
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from minikafka.channel.errors import UnsupportedApi
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
 from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
-from minikafka_client.cluster.lifetime import shared_result
+from minikafka_client.cluster.lifetime import shared_result, spawn_essential
 from minikafka_client.cluster.versions import unsupported
 from minikafka_client.errors import BrokerError, ClientError, Closed, Timeout
 from minikafka_client.fetched import TopicPartition, describe
@@ -27,13 +27,13 @@ from minikafka_client.share.worker import Worker
 
 logger = logging.getLogger(__name__)
 
-_LOOK_EVERY_S: Final = 1.0
-"""A leader can change without any response, when the old one hangs."""
+_RECHECK_INTERVAL_S: Final = 1.0
+"""How often the leaders are rechecked. A hanging leader is replaced without any response."""
 _REFRESH_EVERY_S: Final = 5.0
 
 
 class ShareRuntime:
-    """Everything that exists between `ShareConsumer.start` and `ShareConsumer.close`."""
+    """The state of a consumer between `ShareConsumer.start` and `ShareConsumer.close`."""
 
     def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
         self.cluster = cluster
@@ -43,6 +43,7 @@ class ShareRuntime:
         self._sessions: dict[int, ShareSession] = {}
         self.reader = ShareReader(worker, self._sessions.values())
         self._scope = Scope("minikafka-share-consumer", self._task_failed, copy_context())
+        self._spawn = partial(spawn_essential, self._scope, self._task_cancelled)
         self._session_tasks: list[asyncio.Task[None]] = []
         self._other_tasks: list[asyncio.Task[None]] = []
         self._closing: asyncio.Task[None] | None = None
@@ -50,7 +51,6 @@ class ShareRuntime:
         cluster.metrics.gauge("records-held", lambda: len(worker.holdings))
 
     async def start(self) -> None:
-        """See `ShareConsumer.start`."""
         cluster, settings = self.cluster, self.worker.settings
         deadline = cluster.deadline(cluster.config.connect_timeout_s)
         try:
@@ -78,7 +78,6 @@ class ShareRuntime:
             raise unsupported("ShareFetch", "share groups came with Kafka 4.1") from None
 
     async def commit(self, deadline: float) -> None:
-        """See `ShareConsumer.commit`."""
         worker = self.worker
         awaited = [each for session in self._sessions.values() for each in session.unanswered]
         for session in self._sessions.values():
@@ -89,12 +88,14 @@ class ShareRuntime:
                 async with asyncio.timeout(self.cluster.remaining(deadline)):
                     await worker.answered.wait()
             except TimeoutError:
-                raise Timeout(self.cluster.explain("acknowledgements are unanswered")) from None
+                raise Timeout(
+                    self.cluster.explain("acknowledgements are unanswered at the timeout")
+                ) from None
         refusal, worker.refusal = worker.refusal, None
         if refusal is not None:
             raise refusal
 
-    # --- which session reads which partition
+    # --- routing partitions to sessions
 
     async def _route_forever(self) -> None:
         cluster, worker = self.cluster, self.worker
@@ -104,22 +105,22 @@ class ShareRuntime:
                 cluster.refresh_soon()
                 refreshed_at = worker.now()
             retry_s = cluster.config.retry_backoff_ms / 1000
-            await worker.routing_due.wait(_LOOK_EVERY_S if is_settled else retry_s)
+            await worker.routing_due.wait(_RECHECK_INTERVAL_S if is_settled else retry_s)
 
     def _route(self) -> bool:
-        """Returns whether every assigned partition is read."""
+        """Give each assigned partition to its leader's session. Return whether all were routed."""
         cluster, worker = self.cluster, self.worker
         assigned, now = self._assigned(), worker.now()
-        self.assignment = sorted(each.place for each in assigned)
+        self.assignment = sorted(each.topic_partition for each in assigned)
         for partition in worker.retry_at.keys() - assigned:
             worker.recovered(partition)
         by_leader: dict[int, list[SharePartition]] = {node_id: [] for node_id in self._sessions}
         for partition in assigned:
             if worker.retry_at.get(partition, now) <= now:
-                if (leader := cluster.leader(*partition.place)) >= 0:
+                if (leader := cluster.leader(*partition.topic_partition)) >= 0:
                     by_leader.setdefault(leader, []).append(partition)
                 else:
-                    where = describe([partition.place])
+                    where = describe([partition.topic_partition])
                     worker.back_off(partition, BrokerError(ErrorCode.LEADER_NOT_AVAILABLE, where))
         for node_id, partitions in by_leader.items():
             if (session := self._sessions.get(node_id)) is None:
@@ -131,7 +132,7 @@ class ShareRuntime:
         return sum(map(len, by_leader.values())) == len(worker.membership.assignment)
 
     def _assigned(self) -> list[SharePartition]:
-        """The member's partitions, as far as metadata names them."""
+        """Return the member's partitions whose topic names are known from the metadata."""
         names = {}
         for name in self.worker.settings.topics:
             if (info := self.cluster.topics.get(name)) is None:
@@ -146,23 +147,18 @@ class ShareRuntime:
             if topic_id in names
         ]
 
-    # --- tasks and the end
+    # --- tasks and closing
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-        def ended(task: asyncio.Task[None]) -> None:
-            if task.cancelled() and self._closing is None:
-                self.worker.errors.cancelled(name)
-
-        task = self._scope.spawn(work, name)
-        task.add_done_callback(ended)
-        return task
+    def _task_cancelled(self, name: str) -> None:
+        if self._closing is None:
+            self.worker.errors.cancelled(name)
 
     def _task_failed(self, name: str, failure: BaseException) -> None:
         self.worker.is_acquiring = False
         self.worker.errors.fail(name.partition("/")[2], failure)
 
     async def close(self, timeout_s: float) -> None:
-        """See `ShareConsumer.close`. It runs in a task of its own, so once, whoever asks."""
+        """Close the consumer in a separate task, which all concurrent callers wait for."""
         if self._closing is None:
             self.reader.close()
             self._closing = self._scope.spawn(self._close(timeout_s), "closing")
@@ -184,10 +180,14 @@ class ShareRuntime:
                     if tasks := [*self._other_tasks, *self._session_tasks]:
                         await asyncio.wait(tasks)
             if any(session.unanswered for session in self._sessions.values()):
-                self.worker.not_acknowledged(Timeout(cluster.explain("closed before the answer")))
+                self.worker.not_acknowledged(
+                    Timeout(cluster.explain("the consumer closed before the broker responded"))
+                )
             await self.worker.membership.leave(deadline)
         except ClientError as error:
-            logger.warning("group %s: not left in order: %s", self.worker.settings.group, error)
+            logger.warning(
+                "group %s: could not leave the group cleanly: %s", self.worker.settings.group, error
+            )
         finally:
             await self._disconnect()
 

@@ -1,7 +1,8 @@
-"""A share session with one broker: ShareFetch and ShareAcknowledge, one at a time.
+"""A share session with one broker, which sends one ShareFetch or ShareAcknowledge at a time.
 
-Both count the same epoch, so nothing can be acknowledged while a fetch waits. Records are fetched
-only while a reader waits for them: each one that is acquired uses up one of its deliveries.
+Both requests advance the same session epoch, so nothing can be acknowledged while a fetch is
+waiting. Records are fetched only while a reader waits for them, because acquiring a record uses up
+one of its deliveries.
 """
 
 from __future__ import annotations
@@ -32,12 +33,14 @@ _OPEN_EPOCH: Final = 0
 _CLOSE_EPOCH: Final = -1
 _LAST_EPOCH: Final = 2**31 - 1
 _LINGER_S: Final = 0.05
-"""How long acknowledgements wait for a fetch to take them along: each request costs a write."""
+"""How long acknowledgements wait to be sent along with a fetch. Each separate request costs the
+broker a write.
+"""
 _FIRST_WAIT_S: Final = 0.25
 
 
 class ShareSession:
-    """Owns the session's epoch, its partitions as the broker knows them, and its locks."""
+    """Holds a share session's epoch, its locks, and the partitions that the broker has in it."""
 
     def __init__(self, worker: Worker, node_id: int) -> None:
         self.due = Wakeup()
@@ -57,21 +60,21 @@ class ShareSession:
 
     @property
     def unanswered(self) -> list[Acknowledgements]:
-        """The acknowledgements that wait or are on their way. Each is emptied when answered."""
+        """The pending and in-flight acknowledgements. Each dict is emptied when it is answered."""
         return [each for each in (self._in_flight, self.locks.pending) if each]
 
     def flush(self) -> None:
-        """Send the acknowledgements that wait without delay."""
+        """Send the pending acknowledgements without waiting for a fetch."""
         self._send_at = 0.0
         self.due.set()
 
     def close(self) -> None:
-        """Let `run` send the last acknowledgements, give back all else, and return."""
+        """Make `run` send the last acknowledgements, release all other records, and return."""
         self._is_closing = True
         self.due.set()
 
     async def run(self) -> None:
-        """Serve until `close`."""
+        """Send fetches, acknowledgements and lock renewals until `close` is called."""
         worker, locks, backoff = self._worker, self.locks, self._cluster.backoff()
         what = f"requests to broker {self._node_id}"
         while not self._is_closing:
@@ -89,7 +92,7 @@ class ShareSession:
                     await self.due.wait(None if due_at == inf else due_at - now)
                     continue
             except ClientError as error:
-                self._lose(error)
+                self._reset(error)
                 worker.failed(what, error)
                 await asyncio.sleep(backoff.next_delay_s())
             else:
@@ -99,7 +102,7 @@ class ShareSession:
             try:
                 await self._acknowledge(self._take_pending(), _CLOSE_EPOCH)
             except ClientError as error:
-                self._lose(error)
+                self._reset(error)
 
     def _note_pending(self) -> None:
         self._send_at = self._worker.now() + _LINGER_S
@@ -113,10 +116,10 @@ class ShareSession:
 
     async def _fetch(self, max_records: int) -> None:
         worker, settings, wanted = self._worker, self._worker.settings, set(self.wanted)
-        told = self._take_pending()
-        named = (wanted - self._partitions).union(told)
+        acknowledgements = self._take_pending()
+        named = (wanted - self._partitions).union(acknowledgements)
         forgotten = (self._partitions | named) - wanted
-        # Locks cannot be renewed during the wait.
+        # The wait must be short, because locks cannot be renewed while a fetch is waiting.
         longest_s = _FIRST_WAIT_S if self.locks.duration_s == inf else self.locks.duration_s / 4
         wait_ms = min(settings.fetch_max_wait_ms, int(1000 * longest_s))
         request = share_fetch.ShareFetchRequest(
@@ -129,7 +132,7 @@ class ShareSession:
             max_records=max_records,
             batch_size=max_records,
             share_acquire_mode=settings.acquire_mode,
-            topics=_fetch_topics(named, told),
+            topics=_fetch_topics(named, acknowledgements),
             forgotten_topics_data=[
                 share_fetch.ForgottenTopic(topic_id=topic_id, partitions=indexes)
                 for topic_id, indexes in by_topic(_by_id(forgotten)).items()
@@ -151,7 +154,7 @@ class ShareSession:
         self._answered()
 
     def _receive(self, partition: SharePartition, data: share_fetch.PartitionData) -> None:
-        worker, where = self._worker, describe([partition.place])
+        worker, where = self._worker, describe([partition.topic_partition])
         if data.acknowledge_error_code:
             error = BrokerError(data.acknowledge_error_code, where, data.acknowledge_error_message)
             worker.not_acknowledged(error)
@@ -160,57 +163,68 @@ class ShareSession:
             return
         worker.recovered(partition)
         if data.acquired_records:
-            acquired = read_acquired(partition.place, data, check_crcs=worker.settings.check_crcs)
+            acquired = read_acquired(
+                partition.topic_partition, data, check_crcs=worker.settings.check_crcs
+            )
             worker.holdings.add(self.locks, partition, acquired.records, worker.now())
             worker.received.value += len(acquired.records)
             for offset, kind in acquired.others.items():
-                self.locks.tell(partition, offset, kind)
+                self.locks.add_acknowledgement(partition, offset, kind)
             if acquired.error is not None:
                 worker.back_off(partition, acquired.error)
 
-    async def _acknowledge(self, told: Acknowledgements, epoch: int) -> None:
-        for error in (await self._send(told, epoch)).values():
+    async def _acknowledge(self, acknowledgements: Acknowledgements, epoch: int) -> None:
+        for error in (await self._send(acknowledgements, epoch)).values():
             self._worker.not_acknowledged(error)
         self._answered()
 
     async def _renew(self, now: float) -> None:
-        """In a request of its own, because a refusal concerns all that is said of a partition."""
+        """Renew the locks of all held records.
+
+        Renewals use a separate request, because an error applies to all acknowledgements of a
+        partition.
+        """
         locks = self.locks
         if not (due := locks.take_renewals(now)):
             return
-        told: Acknowledgements = {}
+        acknowledgements: Acknowledgements = {}
         for held in due:
-            told.setdefault(held.partition, {})[held.record.offset] = AcknowledgeType.RENEW
+            acknowledgements.setdefault(held.partition, {})[held.record.offset] = (
+                AcknowledgeType.RENEW
+            )
         try:
-            refusals = await self._send(told, self._epoch, is_renewal=True)
+            refusals = await self._send(acknowledgements, self._epoch, is_renewal=True)
         except BrokerError as error:
-            if error.code is not ErrorCode.UNSUPPORTED_VERSION:  # before Kafka 4.2
+            # Brokers before Kafka 4.2 cannot renew locks.
+            if error.code is not ErrorCode.UNSUPPORTED_VERSION:
                 raise
-            refusals = dict.fromkeys(told, error)
+            refusals = dict.fromkeys(acknowledgements, error)
         for held in due:
             if held.partition not in refusals and locks.is_locked(held, now):
                 locks.lock(held, self._worker.now())
         if refusals and not self._has_warned:
-            logger.warning("locks are not renewed: %s", next(iter(refusals.values())))
+            logger.warning("record locks are not renewed: %s", next(iter(refusals.values())))
         self._has_warned = bool(refusals)
 
     async def _send(
-        self, told: Acknowledgements, epoch: int, *, is_renewal: bool = False
+        self, acknowledgements: Acknowledgements, epoch: int, *, is_renewal: bool = False
     ) -> dict[SharePartition, BrokerError]:
-        """One ShareAcknowledge; returns the partitions that refuse. Raises ClientError."""
+        """Send one ShareAcknowledge request, and return the errors by partition."""
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self._worker.settings.group,
             member_id=self._worker.member_id,
             share_session_epoch=epoch,
             is_renew_ack=is_renewal,
-            topics=_acknowledge_topics(told),
+            topics=_acknowledge_topics(acknowledgements),
         )
         answer = await self._ask(request, ShareAcknowledgeResponse, 0)
         if answer.acquisition_lock_timeout_ms > 0:
             self.locks.duration_s = answer.acquisition_lock_timeout_ms / 1000
-        known = _by_id(told)
+        known = _by_id(acknowledgements)
         return {
-            partition: BrokerError(each.error_code, describe([partition.place]), each.error_message)
+            partition: BrokerError(
+                each.error_code, describe([partition.topic_partition]), each.error_message
+            )
             for topic in answer.responses
             for each in topic.partitions
             if each.error_code and (partition := known.get((topic.topic_id, each.partition_index)))
@@ -225,7 +239,11 @@ class ShareSession:
         cluster = self._cluster
         timeout_s = cluster.config.request_timeout_s + wait_s
         answer = await cluster.ask(
-            self._node_id, request, response, cluster.deadline(timeout_s), patience_s=timeout_s
+            self._node_id,
+            request,
+            response,
+            cluster.deadline(timeout_s),
+            response_timeout_s=timeout_s,
         )
         if answer.error_code:
             where = f"group {request.group_id} at broker {self._node_id}"
@@ -237,8 +255,11 @@ class ShareSession:
         self._in_flight.clear()
         self._worker.answered.set()
 
-    def _lose(self, cause: ClientError) -> None:
-        """Begin anew. With the end of the connection the broker releases what was held."""
+    def _reset(self, cause: ClientError) -> None:
+        """Reset the session after an error.
+
+        If records are held, also close the connection, which makes the broker release them.
+        """
         if self.unanswered:
             self._worker.not_acknowledged(cause)
         if (self.locks or self.unanswered) and (channel := self._cluster.connected(self._node_id)):
@@ -250,11 +271,11 @@ class ShareSession:
 
 
 def _by_id(partitions: Iterable[SharePartition]) -> dict[tuple[UUID, int], SharePartition]:
-    return {(each.topic_id, each.place.partition): each for each in partitions}
+    return {(each.topic_id, each.topic_partition.partition): each for each in partitions}
 
 
 def _fetch_topics(
-    named: Iterable[SharePartition], told: Acknowledgements
+    named: Iterable[SharePartition], acknowledgements: Acknowledgements
 ) -> list[share_fetch.FetchTopic]:
     topics: dict[UUID, list[share_fetch.FetchPartition]] = {}
     for each in named:
@@ -262,19 +283,21 @@ def _fetch_topics(
             share_fetch.AcknowledgementBatch(
                 first_offset=first, last_offset=last, acknowledge_types=[kind]
             )
-            for first, last, kind in acknowledgement_ranges(told.get(each, {}))
+            for first, last, kind in acknowledgement_ranges(acknowledgements.get(each, {}))
         ]
         topics.setdefault(each.topic_id, []).append(
             share_fetch.FetchPartition(
-                partition_index=each.place.partition, acknowledgement_batches=batches
+                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
             )
         )
     return [share_fetch.FetchTopic(topic_id=key, partitions=each) for key, each in topics.items()]
 
 
-def _acknowledge_topics(told: Acknowledgements) -> list[share_acknowledge.AcknowledgeTopic]:
+def _acknowledge_topics(
+    acknowledgements: Acknowledgements,
+) -> list[share_acknowledge.AcknowledgeTopic]:
     topics: dict[UUID, list[share_acknowledge.AcknowledgePartition]] = {}
-    for each, types in told.items():
+    for each, types in acknowledgements.items():
         batches = [
             share_acknowledge.AcknowledgementBatch(
                 first_offset=first, last_offset=last, acknowledge_types=[kind]
@@ -283,7 +306,7 @@ def _acknowledge_topics(told: Acknowledgements) -> list[share_acknowledge.Acknow
         ]
         topics.setdefault(each.topic_id, []).append(
             share_acknowledge.AcknowledgePartition(
-                partition_index=each.place.partition, acknowledgement_batches=batches
+                partition_index=each.topic_partition.partition, acknowledgement_batches=batches
             )
         )
     return [

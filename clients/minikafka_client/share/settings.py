@@ -1,4 +1,4 @@
-"""The share consumer's options after they have been checked; durations in ms."""
+"""The share consumer's validated options. Durations are in milliseconds."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.records import RecordDeserializer
 
 ACKNOWLEDGEMENT_MODES: Final = {"implicit": True, "explicit": False}
-"""Whether a loop accepts the record that it leaves behind."""
+"""For each mode, whether a loop accepts a record when it moves on to the next."""
 ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
-"""KIP-1206."""
+"""The protocol value of each acquire mode (KIP-1206)."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ShareSettings:
-    """See `ShareConsumer`. Raises ConfigError."""
+    """The options that `ShareConsumer` documents. An invalid value raises ConfigError."""
 
     group: str
     topics: tuple[str, ...]
@@ -36,10 +36,12 @@ class ShareSettings:
     def __post_init__(self) -> None:
         group: object = self.group
         if not (group and isinstance(group, str) and self.topics):
-            raise ConfigError("a share consumer needs a group and topics; patterns do not exist")
+            raise ConfigError(
+                "a share consumer needs a group and topics; patterns are not supported"
+            )
         start = self.start
         if start not in (None, "earliest", "latest") and not str(start).startswith("by_duration:"):
-            raise ConfigError(f"start is {start!r}: 'earliest', 'latest' or 'by_duration:PT1H'")
+            raise ConfigError(f"start is {start!r}: use 'earliest', 'latest' or 'by_duration:PT1H'")
         at_least("max_records", self.max_records, 1)
         at_least("max_hold_ms", self.max_hold_ms, 0)
         at_least("fetch_max_wait_ms", self.fetch_max_wait_ms, 0)
